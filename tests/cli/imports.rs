@@ -26,7 +26,7 @@ edition 1
 
 procedure note(hosts: target, text: string) \"Writes a note on every host.\" {
   step \"Write {text}\" on hosts parallel {
-    shell \"echo {text} > {host.name}.note\" creates \"/nonexistent\"
+    shell \"echo {text} > {host.name}.note\" leaves etcd
   }
 }
 ";
@@ -109,7 +109,7 @@ fn shows_errors_in_the_library_file() {
 
     // An error that only this call causes is shown with both places, also in JSON.
     fixture.write_library(&LIBRARY.replace(
-        "shell \"echo {text} > {host.name}.note\" creates \"/nonexistent\"",
+        "shell \"echo {text} > {host.name}.note\" leaves etcd",
         "service \"{text}\" stopped",
     ));
     let own = fixture.read_file("own.etcdrb").unwrap();

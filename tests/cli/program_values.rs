@@ -173,13 +173,13 @@ fn a_secret_is_masked_even_if_the_program_was_not_given_it() {
         let lines = r#"
             param word: secret
             step "Skip" on web when chosen(false) { shell "echo $w" leaves etcd with w = word }
-            step "Print" on PLACE { shell "cat {dir}/found" creates "{dir}/never" }
+            step "Print" on PLACE { shell "cat {dir}/found" leaves etcd }
             step "Fail" on PLACE { shell "cat {dir}/found; false" leaves etcd }"#;
         let fixture = Fixture::with_lines("masked", &lines.replace("PLACE", place));
         fixture.sandbox.write("found", b"is hush-hush.\n");
         let secret = ["-v", "-e", "word=hush-hush"];
         let first = fixture.own("exec", &secret);
-        first.assert_stderr(2, &["is ********.", "a shell command of step 1 succeeded"]);
+        first.assert_stderr(2, &["is ********."]);
         let again = fixture
             .sandbox
             .runbook(&[&["resume", "last"][..], &secret].concat());

@@ -137,7 +137,7 @@ fn every_format_shows_programs_and_their_undo_and_hides_skipped_steps() {
         r#"step "Never" on web when chosen(false) { directory "{dir}/never" }
         step "Mark" on web {
           shell "touch {dir}/mark" creates "{dir}/mark" undo {
-            shell "rm -rf {dir}/archives" check "false"
+            shell "rm -rf {dir}/archives" check "test ! -e {dir}/archives"
           }
         }"#,
     );

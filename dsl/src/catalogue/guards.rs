@@ -607,7 +607,7 @@ pub static GUARDS: &[GuardEntry] = &[
         GuardName::Succeeds,
         "succeeds",
         &[HOSTS_ARG, PROGRAM],
-        "the program exits with status 0 on every host, within 10 seconds. It must not change anything. In a step's `ensure`, hosts whose turn hasn't come are left out",
+        "the program exits with status 0 on every host, within 10 seconds. It must not change anything. With status 126 or 127, the result is unknown. In a step's `ensure`, hosts whose turn hasn't come are left out",
         "ensure succeeds(members, \"curl -fs localhost:8080/healthz\") within 30s",
     ),
 ];

@@ -1504,13 +1504,13 @@ pub static VERBS: &[VerbEntry] = &[
                 "creates",
                 "creates",
                 PATH,
-                "skip if this path exists on the host, and warn if it doesn't exist afterwards",
+                "skip if this path exists on the host, and fail if it doesn't exist afterward",
             )),
             optional(labeled(
                 "check",
                 "check",
                 TEXT,
-                "skip if this script succeeds; it must not change anything",
+                "skip if this script succeeds, and fail if it still fails afterward; it must not change anything",
             )),
             optional(labeled(
                 "changes",

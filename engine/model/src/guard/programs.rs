@@ -8,6 +8,8 @@ use crate::host::HostName;
 use crate::program::{Program, ProgramEnd};
 use crate::view::{Needs, View};
 
+const NOT_RUN_HELP: &str = "a command in it is missing or isn't executable; if that should count as a failure, end the shell command with `|| exit 1`";
+
 pub(super) fn needs(programs: &BTreeMap<HostName, Program>) -> Needs {
     let mut needs = Needs::default();
     for (host, program) in programs {
@@ -25,6 +27,13 @@ pub(super) fn succeed(programs: &BTreeMap<HostName, Program>, view: &View) -> Ve
         let what = view.secrets.mask(format!("on `{host}` it {end}"));
         match end {
             ProgramEnd::Succeeded { .. } => CheckResult::Passed,
+            // The shell couldn't run a command, so the question wasn't answered.
+            ProgramEnd::Failed {
+                status: 126 | 127, ..
+            } => CheckResult::Unknown {
+                why: what,
+                help: Some(NOT_RUN_HELP),
+            },
             ProgramEnd::Failed { .. } => CheckResult::Failed(what),
             ProgramEnd::TimedOut => CheckResult::unknown(what),
         }

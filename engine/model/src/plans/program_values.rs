@@ -99,8 +99,6 @@ pub struct ProgramReport {
     pub value: Option<SecretText>,
     /// The value must not be stored. It is None then if the connection was lost before it arrived.
     pub is_secret: bool,
-    /// Its `check` still fails, or what it `creates` doesn't exist.
-    pub is_unmet: bool,
     /// Where the host has kept the old content of a data directory, escaped.
     pub kept: Option<String>,
 }

@@ -329,7 +329,6 @@ impl<'a> PlanBuilder<'a> {
         ));
         warnings.extend(warnings::services_without_root(self.observed, &self.items));
         warnings.extend(warnings::futile_starts(self.observed, &self.items));
-        warnings.extend(warnings::missing_programs(self.observed));
         warnings.extend(warnings::other_datastores(self.observed));
         warnings.extend(client_port_warning(self.observed));
         warnings.extend(listener_warnings(self.observed));

@@ -11,12 +11,10 @@ use runbook_model::host::{HostName, MemberSpec, ServiceManager};
 use runbook_model::installation::missing::{hosts_without_etcd, setup_task};
 use runbook_model::installation::{BECOME_HELP, Hazard};
 use runbook_model::plan::{PlanItem, PlannedAction};
-use runbook_model::program::{Program, ProgramEnd};
 use runbook_model::quorum::{MAX_VOTERS, fault_tolerance, quorum};
 use runbook_model::view::View;
 
 use super::snapshot_warnings;
-use crate::error::quoted;
 use crate::prepare::PreparedRequest;
 use crate::targets;
 use crate::value::Value;
@@ -312,28 +310,4 @@ pub(super) fn futile_starts(view: &View, items: &[PlanItem]) -> Option<String> {
             targets::join_names(&hosts)
         )
     })
-}
-
-/// A command that can't be run fails like any other, so `not succeeds(...)` holds.
-pub(super) fn missing_programs(view: &View) -> Vec<String> {
-    let mut found: BTreeMap<(&Program, &str), Vec<HostName>> = BTreeMap::new();
-    for (host, facts) in &view.hosts {
-        for (program, end) in facts.iter().flat_map(|facts| &facts.programs) {
-            let why = match end {
-                ProgramEnd::Failed { status: 126, .. } => {
-                    "126, so a command in it may not be executable"
-                }
-                ProgramEnd::Failed { status: 127, .. } => "127, so a command in it may not exist",
-                _ => continue,
-            };
-            found.entry((program, why)).or_default().push(host.clone());
-        }
-    }
-    let warning = |((program, why), hosts): ((&Program, &str), Vec<HostName>)| {
-        let (program, hosts) = (quoted(&program.to_string()), targets::join_names(&hosts));
-        format!(
-            "on {hosts}, {program} exited with status {why}; `succeeds` counts that as an ordinary failure, and `output` has no value"
-        )
-    };
-    found.into_iter().map(warning).collect()
 }

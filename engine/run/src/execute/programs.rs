@@ -23,13 +23,7 @@ impl Executor {
                 action: report.action,
                 path,
             }));
-            let Some(Action::Shell {
-                late,
-                creates,
-                check,
-                ..
-            }) = order.actions.get(report.action)
-            else {
+            let Some(Action::Shell { late, .. }) = order.actions.get(report.action) else {
                 continue;
             };
             let (output, mut gave, mut withheld) = (report.output, None, None);
@@ -57,22 +51,6 @@ impl Executor {
                     gave,
                     withheld,
                     is_message: late.is_message,
-                });
-            }
-            if report.is_unmet {
-                let missing = creates
-                    .iter()
-                    .map(|path| format!("it didn't create `{path}`"));
-                let failing = check.iter().map(|_| "its `check` still fails".to_owned());
-                let problem = Vec::from_iter(missing.chain(failing)).join(", or ");
-                let text = format!(
-                    "a shell command of step {} succeeded on `{host}`, but {problem}; with `set -e`, a program fails at its first error",
-                    self.plan.shown_number(step)
-                );
-                records.push(Event::Warning {
-                    step,
-                    host: host.clone(),
-                    text,
                 });
             }
         }

@@ -4,7 +4,7 @@ write_script() {
 }
 
 # run_script CREATES READ_ONLY RUNNER: runs $SCRIPT with its variables in the environment, unless
-# CREATES exists or $CHECK succeeds. RUNNER is one of the functions below.
+# CREATES exists or $CHECK succeeds. Afterward, both must be true. RUNNER is one of the functions below.
 run_script() {
   [ -z "$1" ] || [ ! -e "$1" ] || return 0
   [ -z "$CHECK" ] || ! check_succeeds || return 0
@@ -14,7 +14,8 @@ run_script() {
   status=$?
   rm -f "$D/$I.sh"
   [ "$status" = 0 ] || fail "the script exited with status $status" "$status"
-  [ -z "$1" ] || [ -e "$1" ] || [ -L "$1" ] || frame unmet "$I"
+  [ -z "$1" ] || [ -e "$1" ] || [ -L "$1" ] || fail "the script succeeded, but didn't create \`$1\`"
+  [ -n "$2" ] || [ -z "$CHECK" ] || check_succeeds || fail "the script succeeded, but its \`check\` still fails"
   [ ! -e "$D/$I.long" ] || fail "the script gave more than $VALUE_LIMIT bytes: print only what later steps need"
   [ ! -e "$D/$I.withheld" ] || frame withheld "$I"
   if [ -e "$D/$I.value" ]; then
@@ -22,7 +23,6 @@ run_script() {
     cat "$D/$I.value"
   fi
   [ -z "$2" ] || return 0
-  [ -z "$CHECK" ] || check_succeeds || frame unmet "$I"
   changed
 }
 

@@ -89,13 +89,16 @@ impl OrderExecutor<'_> {
             _ if ended.stdout.len() > OUTPUT_LIMIT => format!(
                 "the script gave more than {OUTPUT_LIMIT} bytes: print only what later steps need"
             ),
+            _ if !creates.iter().all(exists) => format!(
+                "the script succeeded, but didn't create `{}`",
+                creates.as_deref().unwrap_or_default()
+            ),
+            _ if !read_only
+                && self.check_here(check.as_deref(), env, late).await? == Some(false) =>
+            {
+                "the script succeeded, but its `check` still fails".to_owned()
+            }
             _ => {
-                let is_unmet = !creates.iter().all(exists)
-                    || !read_only
-                        && matches!(
-                            self.check_here(check.as_deref(), env, late).await,
-                            Ok(Some(false)) | Err(_)
-                        );
                 self.world.state.reports.keep(
                     self.host,
                     self.order,
@@ -104,7 +107,6 @@ impl OrderExecutor<'_> {
                         output,
                         value,
                         is_secret,
-                        is_unmet,
                         kept: None,
                     },
                 );
@@ -114,7 +116,7 @@ impl OrderExecutor<'_> {
             }
         };
         Ok(Outcome::Failed {
-            status,
+            status: status.filter(|code| *code != 0),
             reason,
             output,
         })

@@ -63,8 +63,6 @@ pub struct HostReceipt {
     withheld: BTreeSet<usize>,
     /// The action whose value the current frame is.
     in_value: Option<usize>,
-    /// Programs whose check fails or whose file is missing, although they have succeeded.
-    unmet: BTreeSet<usize>,
     /// Where actions have kept old data.
     kept: BTreeMap<usize, Vec<u8>>,
     /// The current frame begins with such a path, on a line of its own.
@@ -146,7 +144,6 @@ impl HostReceipt {
             }
             "kept" => self.in_kept = true,
             "withheld" => self.withheld.extend(number(1)),
-            "unmet" => self.unmet.extend(number(1)),
             "never" => self.receipt_status = ReceiptStatus::NotStarted,
             "running" => self.receipt_status = ReceiptStatus::Running,
             "stopped" => (self.stopped, self.current) = (true, None),
@@ -215,7 +212,6 @@ impl HostReceipt {
                 .filter(|_| self.complete || !self.withheld.contains(&at))
                 .and_then(|value| given_value(value)),
             is_secret: self.withheld.contains(&at),
-            is_unmet: self.unmet.contains(&at),
             kept: self
                 .kept
                 .get(&at)
