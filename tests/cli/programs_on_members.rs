@@ -174,12 +174,16 @@ fn are_undone_in_turn() {
 }
 
 #[test]
-fn warn_if_they_do_not_create_their_file() {
-    let lines =
-        r#"step "Copy" on web { shell "cp {dir}/typo {dir}/copy; true" creates "{dir}/copy" }"#;
-    Fixture::with_lines("creates", lines)
-        .own("exec", &[])
-        .assert_stderr(0, &["warning:", "didn't create"]);
+fn fail_if_they_do_not_create_their_file() {
+    for hosts in ["web", "here"] {
+        let lines = format!(
+            r#"require reachable(web)
+            step "Copy" on {hosts} {{ shell "cp {{dir}}/typo {{dir}}/copy; true" creates "{{dir}}/copy" }}"#
+        );
+        Fixture::with_lines("creates", &lines)
+            .own("exec", &[])
+            .assert_stderr(2, &["didn't create"]);
+    }
 }
 
 #[test]
@@ -196,15 +200,85 @@ fn an_upgrade_after_a_refresh_is_undone() {
 }
 
 #[test]
-fn warn_if_their_check_still_fails() {
+fn fail_if_their_check_still_fails() {
     for hosts in ["web", "here"] {
         let lines = format!(
-            "require reachable(web)\nstep \"Set\" on {hosts} {{ shell \"true\" check \"test -e {{dir}}/x\" }}"
+            r#"require reachable(web)
+            step "Set" on {hosts} {{
+              shell "touch {{dir}}/tried" check "test -e {{dir}}/x" undo {{ shell "rm -f {{dir}}/tried" }}
+            }}
+            step "Next" on {hosts} {{ shell "touch {{dir}}/next" leaves etcd }}
+            on failure {{ rollback }}"#
         );
-        Fixture::with_lines("unmet", &lines)
-            .own("exec", &[])
-            .assert_stderr(0, &["its `check` still fails"]);
+        let fixture = Fixture::with_lines("unmet", &lines);
+
+        let run = fixture.own("exec", &["--yes"]);
+
+        run.assert_stderr(5, &["its `check` still fails"]);
+        assert!(!fixture.has_file("next") && !fixture.has_file("tried"));
     }
+}
+
+#[test]
+fn a_command_that_cannot_run_answers_no_question() {
+    for (command, code) in [
+        ("no-such-command", 3),
+        ("{dir}/web.inv", 3),
+        ("command -v no-such-command || exit 1", 0),
+    ] {
+        let lines = format!(
+            r#"require not succeeds(first(web), "{command}")
+            step "Work" on first(web) {{ shell "touch {{dir}}/done" leaves etcd }}"#
+        );
+        let fixture = Fixture::with_lines("missing", &lines);
+
+        fixture.own("exec", &["--yes"]).assert_stderr(code, &[]);
+
+        assert_eq!(fixture.has_file("done"), code == 0, "{command}");
+    }
+}
+
+#[test]
+fn a_loop_fails_if_its_member_does_not_return() {
+    let lines = r#"for m in members {
+          step "Cloud" on here { shell "cloud {m.name}" undo { shell "revert" } }
+        }
+        step "After" on here { shell "after" leaves etcd }"#;
+    for member in ["etcd1", "etcd3"] {
+        let event = format!("when {member} is down after \"Cloud\"");
+        // A rollback could stop further members.
+        simulate(
+            &format!("{lines}\non failure {{ rollback }}"),
+            &format!("{event}\nexpect failed\nexpect program \"after\" never ran"),
+        );
+        simulate(
+            &format!("outage \"the night\" {{\n{lines}\n}}"),
+            &format!("{event}\nexpect done"),
+        );
+    }
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_run_that_costs_quorum_fails() {
+    let cluster = LocalCluster::new(3, 3);
+    let pids = [2, 3].map(|n| cluster.pid(n).unwrap()).join(" ");
+    cluster
+        .sandbox
+        .write("resize", format!("kill -KILL {pids}").as_bytes());
+    write(
+        &cluster,
+        r#"require reachable(members)
+        step "Resize" on here { shell "sh {dir}/resize" }"#,
+    );
+
+    let run = cluster
+        .sandbox
+        .runbook(&["exec", "own.etcdrb", "-i", "3.inv", "--yes"]);
+
+    run.assert_stderr(2, &["0 of 3 members"]);
+    cluster.succeeds(&["repair", "-i", "3.inv", "--yes"]);
+    cluster.etcdctl(&["put", "probe", "x"]);
 }
 
 #[test]

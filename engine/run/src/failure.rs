@@ -30,6 +30,8 @@ pub enum RunFailure {
     /// A secret output is needed, and can't be had again. A rollback would keep the operator from
     /// resuming the run.
     SecretLost(String),
+    /// A loop's member didn't return, and no one was there to ask. A rollback could stop more members.
+    MemberMissing(String),
     /// An undo failed.
     Stuck(String),
     /// The operator stopped it.
@@ -48,7 +50,7 @@ impl RunFailure {
             RunFailure::Failed(_) | RunFailure::SecretLost(_) | RunFailure::Stuck(_) => {
                 StepEnd::Failed
             }
-            RunFailure::NotEnsured(_) => StepEnd::NotEnsured,
+            RunFailure::NotEnsured(_) | RunFailure::MemberMissing(_) => StepEnd::NotEnsured,
             RunFailure::Unreachable(_) => StepEnd::Unreachable,
             RunFailure::Unknown(_) => StepEnd::Unknown,
             RunFailure::Interrupted => StepEnd::Interrupted,
@@ -91,6 +93,7 @@ pub fn after_failure(plan: &Plan, state: &RunState, failure: RunFailure) -> Poli
         }
         RunFailure::WouldLoseData(why)
         | RunFailure::UndoWouldLoseData(why)
+        | RunFailure::MemberMissing(why)
         | RunFailure::SecretLost(why) => {
             let reason = StopReason::Failure(why);
             return Policy::End(RunEnd::Failed { reason });

@@ -9,13 +9,13 @@ use crate::forecast::Reach;
 use crate::guard::Guard;
 use crate::host::HostName;
 use crate::plan::{HostWork, Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
-use crate::quorum::{Quorum, quorum};
+use crate::quorum::{Quorum, fault_tolerance, quorum};
 use crate::view::View;
 
 /// How much of a plan's prediction still holds after its programs, the least first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Promise {
-    /// A program may have stopped members on purpose.
+    /// A program may have stopped members on purpose, and the plan says so.
     Nothing,
     /// A program may have stopped a member, but nothing in the plan announces an outage.
     Quorum,
@@ -51,8 +51,8 @@ impl Plan {
 }
 
 impl PlannedGuard {
-    /// Whether it begins the wait for a member that a loop may have turned off on purpose. The plan's
-    /// next item is then the guard that this member serves.
+    /// Whether it begins the wait for a loop's member that the operator may choose to continue without.
+    /// The plan's next item is then the guard that this member serves.
     pub fn begins_optional_wait(&self) -> bool {
         self.is_pending_check() && self.warn_only
     }
@@ -153,7 +153,7 @@ impl Plan {
     }
 
     /// Whether a program `on here` may stop members, such as through a cloud's API.
-    fn has_local_program(&self, step: &PlanStep) -> bool {
+    pub fn has_local_program(&self, step: &PlanStep) -> bool {
         let local = step.work.iter().filter(|work| work.host.is_here());
         let mut actions = local.flat_map(|work| &work.actions);
         !step.role.is_beside_work()
@@ -229,8 +229,47 @@ impl Plan {
     }
 
     /// How many voters the plan says are healthy after the run. Zero if it says nothing: because it
-    /// leaves hosts and cluster alone, or its programs may be meant to stop the cluster.
+    /// leaves hosts and cluster alone, or announces that its programs may stop the cluster.
     pub fn promised_voters(&self) -> usize {
+        let Some(after) = self.steps().last().map(|step| step.quorum_after) else {
+            return 0;
+        };
+        // A restart doesn't let this machine query a member that it couldn't query before.
+        let healthy = after.healthy.saturating_sub(self.quorum_before.unknown);
+        match self.promise().min(self.at_stake()) {
+            Promise::EveryMember => healthy,
+            Promise::Quorum => healthy.min(quorum(after.voters)),
+            Promise::Nothing => 0,
+        }
+    }
+
+    /// Whether the run fails if it ends without quorum. Only an `outage` or an override excuses that:
+    /// a mere prediction of it doesn't.
+    pub fn must_keep_quorum(&self) -> bool {
+        let ends_without_quorum = self
+            .steps()
+            .last()
+            .is_some_and(|step| !step.quorum_after.holds());
+        let is_excused = self.items.contains(&PlanItem::OutageEnds) || self.accepts_lost_quorum();
+        self.quorum_before.holds()
+            && self.promise().min(self.at_stake()) > Promise::Nothing
+            && !(ends_without_quorum && is_excused)
+    }
+
+    /// Whether the operator has overridden a guard that protects quorum.
+    fn accepts_lost_quorum(&self) -> bool {
+        self.guards().any(|planned| {
+            let mut guards = planned.guard.built_ins().into_iter();
+            planned.overridden.is_some()
+                && guards.any(|guard| matches!(guard, Guard::QuorumSafe { .. }))
+        })
+    }
+
+    /// The most that the run's changes could break.
+    fn at_stake(&self) -> Promise {
+        if self.is_rehearsal() {
+            return Promise::Nothing;
+        }
         let changes = self.actions().filter(|planned| planned.may_change());
         let resources = changes.flat_map(|planned| planned.action.resources());
         let at_stake = resources.map(|resource| match resource {
@@ -244,37 +283,11 @@ impl Plan {
             | Resource::Cluster(_)
             | Resource::Unknown => Promise::EveryMember,
         });
-        let at_stake = at_stake.max().unwrap_or(Promise::Nothing);
-        let last = self.steps().last().filter(|_| !self.is_rehearsal());
-        let Some(after) = last.map(|step| step.quorum_after) else {
-            return 0;
-        };
-        // A restart doesn't let this machine query a member that it couldn't query before.
-        let healthy = after.healthy.saturating_sub(self.quorum_before.unknown);
-        match self.promise().min(at_stake) {
-            Promise::EveryMember => healthy,
-            Promise::Quorum => healthy.min(quorum(after.voters)),
-            Promise::Nothing => 0,
-        }
-    }
-
-    /// People turn clusters off on purpose, such as with a cloud's tool. Only a guard of that step or
-    /// of a later one shows that the cluster is meant to stay up.
-    fn may_turn_cluster_off(&self) -> bool {
-        self.steps().fold(false, |may_be_off, step| {
-            (may_be_off || self.has_local_program(step)) && !step.asks_for_quorum()
-        })
+        at_stake.max().unwrap_or(Promise::Nothing)
     }
 
     fn promise(&self) -> Promise {
-        if self.may_turn_cluster_off() {
-            return Promise::Nothing;
-        }
         let (mut promise, mut in_outage) = (Promise::EveryMember, false);
-        let expects_stop = |planned: &PlannedGuard| {
-            planned.demands(|guard| matches!(guard, Guard::AllStopped { .. }))
-                || planned.is_reason_for_loss()
-        };
         for item in &self.items {
             let ensures = match item {
                 PlanItem::OutageBegins { .. } | PlanItem::OutageEnds => {
@@ -288,11 +301,26 @@ impl Plan {
                 PlanItem::Ensure(guard) => std::slice::from_ref(&**guard),
                 PlanItem::Confirm { .. } | PlanItem::Irreversible { .. } => continue,
             };
-            if promise == Promise::Quorum && ensures.iter().any(expects_stop) {
-                promise = Promise::Nothing;
+            for planned in ensures {
+                promise = match promise {
+                    Promise::Quorum if self.expects_lost_quorum(planned) => Promise::Nothing,
+                    Promise::Nothing if expects_health(planned) => Promise::Quorum,
+                    unchanged => unchanged,
+                };
             }
         }
         promise
+    }
+
+    fn expects_lost_quorum(&self, planned: &PlannedGuard) -> bool {
+        let spare = fault_tolerance(self.quorum_before.voters);
+        let says_lost = |(guard, holds): (&Guard, bool)| match guard {
+            Guard::AllStopped { members } => holds && members.len() > spare,
+            Guard::QuorumLost { .. } => holds,
+            Guard::AnyServing { .. } => !holds,
+            _ => false,
+        };
+        planned.is_binding() && planned.implied().into_iter().any(says_lost)
     }
 
     fn promise_after(&self, step: &PlanStep, mut promise: Promise, in_outage: bool) -> Promise {
@@ -303,7 +331,8 @@ impl Plan {
             {
                 let says_stop =
                     self.members.contains_key(&work.host) && program.action.mentions_stop();
-                promise = promise.min(if in_outage || says_stop {
+                let is_accepted = (says_stop || work.host.is_here()) && self.accepts_lost_quorum();
+                promise = promise.min(if in_outage || is_accepted {
                     Promise::Nothing
                 } else {
                     Promise::Quorum
@@ -319,4 +348,9 @@ impl Plan {
         }
         promise
     }
+}
+
+/// Whether the guard waits for the cluster to work, which ends whatever a program has interrupted.
+fn expects_health(planned: &PlannedGuard) -> bool {
+    planned.is_binding() && planned.demands(|guard| matches!(guard, Guard::ClusterHealthy { .. }))
 }

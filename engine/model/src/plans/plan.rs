@@ -113,12 +113,9 @@ impl Plan {
     pub fn locks_by_host(&self) -> BTreeMap<&HostName, BTreeSet<&str>> {
         let mut all: BTreeMap<&HostName, BTreeSet<&str>> = BTreeMap::new();
         let changed = self.all_steps().flat_map(|s| &s.work).map(|w| &w.host);
-        // A loop may only watch members in order to wait for them. If it turns their hosts off, it
-        // couldn't release a lock there.
-        let may_turn_off = self
-            .items
-            .iter()
-            .any(|item| matches!(item, PlanItem::Ensure(guard) if guard.begins_optional_wait()));
+        // A run may only watch members because of its programs `on here`. If those turn the hosts off,
+        // it couldn't release a lock there.
+        let may_turn_off = self.steps().any(|step| self.has_local_program(step));
         let members = self
             .members
             .values()

@@ -22,7 +22,7 @@ use runbook_model::view::View;
 use super::PlanBuilder;
 use super::exposure::{Exposure, MembersBefore, changes, seems_to_start};
 use super::lockouts::ChangedPaths;
-use super::rounds::{PossibleStop, Round};
+use super::rounds::Round;
 use super::step::DEFAULT_TIMEOUT_MS;
 use crate::error::{PlanErrorKind, PlanResult, SpannedError, quoted};
 use crate::targets::join_names;
@@ -44,7 +44,6 @@ pub(super) struct Pacing {
     stopped_with: BTreeMap<HostName, String>,
     /// The rounds of loops over members that the current step is in, the innermost last.
     pub rounds: Vec<Round>,
-    pub possible_stops: Vec<PossibleStop>,
     pub changed_paths: BTreeMap<HostName, ChangedPaths>,
     pub forecast: Forecast,
 }

@@ -9,7 +9,6 @@ use runbook_model::advice::command::STATUS;
 use runbook_model::guard::{Guard, Verdict};
 use runbook_model::host::HostName;
 use runbook_model::plan::{HostWork, PlanItem, PlanStep, PlannedGuard};
-use runbook_model::units;
 
 use super::PlanBuilder;
 use super::exposure::{Exposure, MembersBefore, changes};
@@ -24,15 +23,9 @@ pub(super) struct Round {
     /// Set once a step may have stopped the member without checking that it is back: how many
     /// milliseconds that may take.
     limit_ms: Option<u64>,
-    /// Not set by programs on this machine alone, which may be meant to turn the member off.
+    /// Not set by programs on the control node alone, which may be meant to turn the member off. The
+    /// operator is then asked whether the run continues without it.
     expects_return: bool,
-}
-
-/// A member that a program `on here` may have rebooted, or may have turned off on purpose.
-pub(super) struct PossibleStop {
-    loop_span: Span,
-    member: HostName,
-    limit_ms: u64,
 }
 
 impl PlanBuilder<'_> {
@@ -43,7 +36,6 @@ impl PlanBuilder<'_> {
         items: &[Item],
         loop_span: Span,
     ) -> PlanResult<()> {
-        self.wait_for_previous_round(loop_span);
         let member = eval_hosts(&self.scope(self.observed), host)?.pop();
         let Some(member) = member.filter(|host| !self.in_outage && self.may_serve(host)) else {
             return self.plan_items(items);
@@ -75,49 +67,19 @@ impl PlanBuilder<'_> {
             self.warn(format!("a loop over members runs programs that may stop them, and the cluster's health can't be checked between its rounds: {STATUS} shows why"));
             return Ok(());
         }
-        if !expects_return {
-            self.pacing.possible_stops.push(PossibleStop {
-                loop_span,
-                member,
-                limit_ms,
-            });
-            return Ok(());
-        }
-        if quorum.can_lose() == 0 {
+        if expects_return && quorum.can_lose() == 0 {
             self.warn(
                 "if a round of the loop stops its member, the cluster is down until it is back"
                     .to_owned(),
             );
         }
         self.pacing.needs_members = true;
-        let checks = self.return_checks(&[member], false, to_place(host.span), limit_ms);
-        self.items
-            .extend(checks.map(|guard| PlanItem::Ensure(Box::new(guard))));
-        Ok(())
-    }
-
-    /// Only the next round of the same loop waits for a [`PossibleStop`], so nothing waits after the
-    /// last round.
-    fn wait_for_previous_round(&mut self, loop_span: Span) {
-        let stops = &mut self.pacing.possible_stops;
-        let Some(at) = stops.iter().position(|stop| stop.loop_span == loop_span) else {
-            return;
-        };
-        let PossibleStop {
-            member, limit_ms, ..
-        } = stops.remove(at);
-        if self.in_outage || !self.may_serve(&member) {
-            return;
-        }
-        self.warn(format!(
-            "if the loop's program stops a member, the next iteration waits up to {} for it, and may then continue without it: add `require quorum-safe(...)` to the step to fail instead, or write `leaves etcd` after a shell command that stops no member",
-            units::duration(limit_ms)
-        ));
-        self.pacing.needs_members = true;
-        for mut guard in self.return_checks(&[member], false, to_place(loop_span), limit_ms) {
-            guard.warn_only = true;
+        let place = to_place(if expects_return { host.span } else { loop_span });
+        for mut guard in self.return_checks(&[member], false, place, limit_ms) {
+            guard.warn_only = !expects_return;
             self.items.push(PlanItem::Ensure(Box::new(guard)));
         }
+        Ok(())
     }
 
     /// Notes what a step means for the member of its round. On hosts without a member, the step's
@@ -137,6 +99,12 @@ impl PlanBuilder<'_> {
         let (local, remote): (Vec<_>, Vec<_>) = programs
             .map(|work| work.host.clone())
             .partition(HostName::is_here);
+        // The run's last check shows whether such a program has cost the quorum.
+        let is_ordinary_work = !self.in_outage && !self.is_beside_work;
+        if !local.is_empty() && is_ordinary_work && self.members_view().quorum().holds() {
+            self.pacing.needs_members = true;
+        }
+
         let of_round = self.pacing.rounds.last().map(|round| &round.member);
         let Some(member) = of_round.or(local.first()).cloned() else {
             return;

@@ -428,7 +428,16 @@ pub(crate) fn disturbed_hosts(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
             _ => None,
         });
     let of_steps = all_steps(runbook).into_iter().filter(disturbs);
-    of_steps.map(|step| &step.on).chain(rounds).collect()
+    let mut all: Vec<_> = of_steps.map(|step| &step.on).chain(rounds).collect();
+
+    // A program on the control node may reach any host that the runbook is about.
+    let mut local = steps(runbook.body())
+        .into_iter()
+        .filter(|step| step.is_here());
+    if local.any(has_program) {
+        all.extend(runbook.targets().iter().map(|target| &target.hosts));
+    }
+    all
 }
 
 /// Whether any step turns authentication on.

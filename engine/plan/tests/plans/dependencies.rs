@@ -197,7 +197,7 @@ fn a_side_effect_may_not_stop_a_majority() {
 const REBOOTS: &str = r#"for m in members {
   step "Reboot {m.name}" on here {
     require quorum-safe(members)
-    shell "cloud reboot {m.name}" check "false"
+    shell "cloud reboot {m.name}" check "cloud done"
   }
 }"#;
 
@@ -243,7 +243,7 @@ const GUARD: &str = "require quorum-safe(members)";
 
 fn local_step(guard: &str, claim: &str) -> String {
     format!(
-        "step \"Cloud {{m.name}}\" on here {{\n{guard}\nshell \"cloud off\" check \"false\" {claim}\n}}"
+        "step \"Cloud {{m.name}}\" on here {{\n{guard}\nshell \"cloud off\" check \"cloud done\" {claim}\n}}"
     )
 }
 
@@ -264,9 +264,9 @@ fn a_guarded_local_program_needs_a_spare_member_unless_it_leaves_etcd() {
 }
 
 #[test]
-fn a_local_program_may_turn_members_off_unless_a_guard_asks_for_quorum() {
+fn a_local_program_has_to_keep_quorum() {
     for (guard, claim, voters, waits) in [
-        ("", "", 0, true),
+        ("", "", 2, true),
         (GUARD, "", 2, true),
         (GUARD, "leaves etcd", 3, false),
     ] {
@@ -286,15 +286,46 @@ fn a_local_program_may_turn_members_off_unless_a_guard_asks_for_quorum() {
 }
 
 #[test]
-fn an_unguarded_loop_only_waits_between_its_rounds() {
+fn only_a_plan_that_announces_it_may_end_without_quorum() {
+    let off = r#"step "Off" on here { shell "cloud off" }"#;
+    let outage = format!("outage \"the night\" {{\n{off}\n}}");
+    let stop = r#"step "Stop" on first(members) { shell "pkill etcd" }"#;
+    for (lines, must_keep) in [
+        (off.to_owned(), true),
+        (stop.to_owned(), true),
+        (format!("{stop}\nensure all-stopped(first(members))"), true),
+        (format!("{off}\nensure all-stopped(members)"), false),
+        (format!("{outage}\nensure cluster-healthy(members)"), true),
+        (outage, false),
+    ] {
+        let plan = planned_on(&lines, |_| ()).unwrap();
+        assert_eq!(plan.must_keep_quorum(), must_keep, "{lines}");
+    }
+}
+
+#[test]
+fn a_local_program_is_watched_if_a_target_has_members() {
+    for (claim, members) in [("", 3), ("leaves etcd", 0)] {
+        let text = format!(
+            "runbook own {{\nabout \"x\"\nedition 1\ntarget hosts = group(etcd)\nrequire reachable(hosts)\nstep \"Resize\" on here {{ shell \"resize\" {claim} }}\n}}"
+        );
+        let plan = planned_text(&text, |_| ()).unwrap();
+        assert_eq!(plan.members.len(), members, "{claim}");
+        assert_eq!(plan.must_keep_quorum(), members > 0);
+        assert!(plan.locks_by_host().is_empty());
+    }
+}
+
+#[test]
+fn an_unguarded_loop_waits_after_each_round() {
     let one = format!("for m in members {{\n{}\n}}", local_step("", ""));
     let nested = format!(
         "for n in [1, 2] {{\n{}\n}}",
         one.replace("Cloud", "Cloud {n}")
     );
     for (lines, expected) in [
-        (one, "etcd1 etcd2"),
-        (nested, "etcd1 etcd2 etcd3 etcd1 etcd2"),
+        (one, "etcd1 etcd2 etcd3"),
+        (nested, "etcd1 etcd2 etcd3 etcd1 etcd2 etcd3"),
     ] {
         let plan = planned_on(&lines, |_| ()).unwrap();
         let waits = plan.guards().filter(|guard| guard.begins_optional_wait());

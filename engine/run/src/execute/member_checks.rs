@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use runbook_model::cluster::MemberProbe;
+use runbook_model::cluster::{MemberProbe, MemberStatus};
 use runbook_model::guard::MEMBER_TIMEOUT_MS;
 use runbook_model::host::HostName;
 use runbook_model::plan::PlanStep;
@@ -86,7 +86,8 @@ impl Executor {
         Ok(failure)
     }
 
-    /// Fails if fewer members are healthy than the plan said, or a disturbed one takes no write.
+    /// Decides whether a run that has done its work has succeeded. It fails if quorum is lost, if fewer
+    /// members are healthy than the plan said, or if a disturbed one takes no write.
     pub(super) async fn check_end(&mut self) -> Result<Option<RunFailure>, RunError> {
         let plan = self.plan.clone();
         let steps = self.state.steps.values().flat_map(|step| &step.hosts);
@@ -94,7 +95,9 @@ impl Executor {
             .filter(|(host, state)| state.skipped.is_some() && plan.members.contains_key(*host));
         let skipped: BTreeSet<_> = skipped.map(|(host, _)| host).collect();
         let promised = plan.promised_voters().saturating_sub(skipped.len());
-        if !self.state.changed() || promised == 0 && self.inspected_hosts().is_empty() {
+        let must_keep_quorum = plan.must_keep_quorum();
+        let has_promise = promised > 0 || must_keep_quorum;
+        if !self.state.changed() || (!has_promise && self.inspected_hosts().is_empty()) {
             return Ok(None);
         }
         let all: Vec<_> = plan.members.keys().cloned().collect();
@@ -110,23 +113,39 @@ impl Executor {
             } else {
                 0
             };
-            if seen.healthy + unasked >= promised {
+            // Members on hosts that were turned off are only unknown, but the others have no leader.
+            let has_cost_quorum = must_keep_quorum && (seen.is_lost() || seen.healthy == 0);
+            if seen.healthy + unasked >= promised && !has_cost_quorum {
                 self.checks.at_end = Some(seen).filter(|seen| seen.healthy == seen.voters);
                 break view;
             }
             if since.elapsed() >= limit {
                 let why = all.iter().find_map(|host| unhealthy(&view, host)).or(stuck);
-                return Ok(Some(RunFailure::NotEnsured(format!(
-                    "the run leaves {} of {} members healthy, but its plan said at least {promised}{}",
-                    seen.healthy,
-                    seen.voters,
-                    why.map_or(String::new(), |why| format!(": {why}"))
-                ))));
+                let why = why.map_or(String::new(), |why| format!(": {why}"));
+                let left = format!(
+                    "the run leaves {} of {} members healthy",
+                    seen.healthy, seen.voters
+                );
+                return Ok(Some(RunFailure::NotEnsured(if has_cost_quorum {
+                    format!("{left}, so quorum is lost outside an `outage`{why}")
+                } else {
+                    format!("{left}, but its plan said at least {promised}{why}")
+                })));
             }
             if !self.pause(POLL_MS).await? {
                 return Ok(Some(RunFailure::Interrupted));
             }
         };
+
+        // A runbook's own program may fill the database without touching any member.
+        let mut statuses = view.cluster.serving();
+        if has_promise
+            && plan.actions().any(|planned| plan.is_unpredictable(planned))
+            && let Some(why) = statuses.find_map(|(host, status)| self.new_alarm(host, status))
+        {
+            return Ok(Some(RunFailure::NotEnsured(why)));
+        }
+
         let serving: Vec<_> = all.into_iter().filter(|host| view.is_led(host)).collect();
         let is_unchecked = |host: &&HostName| {
             let passed = self.checks.passed.get(*host).copied().unwrap_or(0);
@@ -222,14 +241,7 @@ impl Executor {
                 );
                 continue;
             };
-            let before = self.checks.alarms_before.as_ref();
-            let mut alarms = status.alarms.iter().map(|alarm| &alarm.kind);
-            if let Some(kind) =
-                alarms.find(|kind| before.is_some_and(|known| !known.contains(*kind)))
-            {
-                let why = format!(
-                    "`{host}` reports the alarm {kind}, which wasn't active before the run"
-                );
+            if let Some(why) = self.new_alarm(host, status) {
                 errors.insert(host.clone(), WriteError::Refused(why));
             } else if !status.is_learner && !status.has_alarm("CORRUPT") {
                 let (world, spec) = (self.world.clone(), spec.clone());
@@ -249,6 +261,16 @@ impl Executor {
             errors.insert(host, error);
         }
         errors
+    }
+
+    /// Describes an alarm that wasn't active before the run's first change.
+    fn new_alarm(&self, host: &HostName, status: &MemberStatus) -> Option<String> {
+        let before = self.checks.alarms_before.as_ref()?;
+        let mut kinds = status.alarms.iter().map(|alarm| &alarm.kind);
+        let kind = kinds.find(|kind| !before.contains(*kind))?;
+        Some(format!(
+            "`{host}` reports the alarm {kind}, which wasn't active before the run"
+        ))
     }
 
     pub(super) fn member_needs(&self, hosts: &[HostName]) -> Needs {

@@ -77,7 +77,7 @@ pub struct RunOptions {
     pub forks: usize,
     /// Answers [`runbook_model::plan::PlanItem::Confirm`].
     pub confirm: Confirm,
-    /// Asks whether a loop continues without a member that it has stopped. None: it continues.
+    /// Asks whether a loop continues without a member that it has stopped. None: it fails.
     pub ask_to_continue: Option<Confirm>,
     /// Everything that happens, with its time in milliseconds since the epoch, including events
     /// that the journal doesn't keep.

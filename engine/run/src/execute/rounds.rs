@@ -87,7 +87,7 @@ impl Executor {
         self.check_members(&guard.awaited_members(), limit_ms).await
     }
 
-    /// Waits for a member that the previous round may have turned off on purpose. Both guards of the
+    /// Waits for a member that its round may have turned off on purpose. Both guards of the
     /// wait are only recorded once the run continues, so that `resume` waits again.
     pub(super) async fn wait_between_rounds(
         &mut self,
@@ -182,7 +182,7 @@ impl Executor {
         Ok(None)
     }
 
-    /// If the operator declines, the run stops as after Ctrl-C. A rollback could stop more members.
+    /// Only a person may let the run continue. If the operator declines, it stops as after Ctrl-C.
     async fn continue_without(
         &mut self,
         members: &[HostName],
@@ -191,18 +191,22 @@ impl Executor {
     ) -> Result<Option<RunFailure>, RunError> {
         let names: Vec<_> = members.iter().map(HostName::as_str).collect();
         let names = names.join(", ");
-        if let Some(ask) = self.options.ask_to_continue.clone() {
-            let question = format!(
-                "{names} didn't return in time: {why}. The loop's next iteration may stop another member. Continue?"
-            );
-            let answer = self.ask(move || ask(&question)).await?;
-            if answer == Some(false) {
-                self.record(vec![Event::StopRequested])?;
-            }
-            if answer != Some(true) {
-                return Ok(Some(RunFailure::Interrupted));
-            }
+        let Some(ask) = self.options.ask_to_continue.clone() else {
+            return Ok(Some(RunFailure::MemberMissing(format!(
+                "{names} didn't return in time: {why}. A loop that is meant to turn members off belongs in an `outage`"
+            ))));
+        };
+        let question = format!(
+            "{names} didn't return in time: {why}. A later step may stop another member. Continue?"
+        );
+        let answer = self.ask(move || ask(&question)).await?;
+        if answer == Some(false) {
+            self.record(vec![Event::StopRequested])?;
         }
+        if answer != Some(true) {
+            return Ok(Some(RunFailure::Interrupted));
+        }
+
         self.checks.failed.clear();
         self.record(vec![Event::Warning {
             step,
