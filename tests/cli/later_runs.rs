@@ -102,18 +102,70 @@ fn ctrl_c_keeps_the_next_run_from_starting() {
 }
 
 #[test]
-fn resume_prints_the_next_command() {
+fn resume_continues_with_the_later_runs() {
     let fixture = two_runbooks(GATE, "");
     fixture.own("exec", &["--yes"]).assert_stderr(2, &[]);
     fixture.sandbox.write("go", b"");
 
-    let resumed = fixture
-        .sandbox
-        .runbook(&["resume", "last", "-i", "web.inv", "--yes"]);
+    let resumed = fixture.sandbox.runbook(&["resume", "last", "--yes"]);
 
     resumed.assert_stderr(0, &[]);
+    assert_eq!(fixture.text_of("log"), BOTH);
+}
+
+#[test]
+fn resume_leaves_the_later_runs_of_a_saved_plan() {
+    let fixture = two_runbooks(GATE, "");
+    let plan = fixture.own("plan", &["-o", "saved.plan"]);
+    plan.assert_stderr(0, &[]);
+    let run = fixture.sandbox.runbook(&["exec", "saved.plan", "--yes"]);
+    run.assert_stderr(2, &[]);
+    fixture.sandbox.write("go", b"");
+
+    let resumed = fixture.sandbox.runbook(&["resume", "last", "--yes"]);
+
+    resumed.assert_stderr(3, &[]);
     assert_eq!(fixture.text_of("log"), "first\n");
     follow(&fixture, &(resumed.stdout + &resumed.stderr));
+    assert_eq!(fixture.text_of("log"), BOTH);
+}
+
+#[test]
+fn resume_only_starts_a_later_run_with_its_secret() {
+    let uses = r#"param key: secret
+        step "Use" on first(web) { shell "echo $k > {dir}/key" leaves etcd with k = key }"#;
+    let given = format!("key={WORD}");
+    for (again, code, log) in [(&["-e", &given][..], 0, BOTH), (&[], 3, "first\n")] {
+        let fixture = two_runbooks(GATE, uses);
+        let run = fixture.own("exec", &["--yes", "-e", &given]);
+        run.assert_stderr(2, &[]);
+        fixture.sandbox.write("go", b"");
+
+        let words = [&["resume", "last", "--yes"], again].concat();
+        let resumed = fixture.sandbox.runbook(&words);
+
+        resumed.assert_stderr(code, &[]);
+        assert_eq!(fixture.text_of("log"), log);
+        assert_hidden(&fixture, &resumed);
+    }
+}
+
+#[test]
+fn a_resumed_cleanup_does_not_repeat_the_later_runs() {
+    let cleanup = r#"finally {
+        step "Tidy" on first(web) on failure warn { shell "test -e {dir}/go" leaves etcd }
+    }"#;
+    let fixture = two_runbooks(cleanup, "");
+    let run = fixture.own("exec", &["--yes", "--format", "jsonl"]);
+    run.assert_stderr(0, &[]);
+    let started: serde_json::Value =
+        serde_json::from_str(run.stdout.lines().next().unwrap()).unwrap();
+    let first = started["event"]["plan"]["run"].as_str().unwrap();
+    fixture.sandbox.write("go", b"");
+
+    let resumed = fixture.sandbox.runbook(&["resume", first, "--yes"]);
+
+    resumed.assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("log"), BOTH);
 }
 
@@ -128,7 +180,7 @@ fn a_saved_plan_prints_the_next_command() {
         .sandbox
         .runbook(&["exec", "saved.plan", "-i", "web.inv", "--yes"]);
 
-    run.assert_stderr(0, &[]);
+    run.assert_stderr(3, &[]);
     assert_eq!(fixture.text_of("log"), "first\n");
     follow(&fixture, &(run.stdout + &run.stderr));
     assert_eq!(fixture.text_of("log"), BOTH);
@@ -228,15 +280,46 @@ fn a_fleet_prints_the_next_command_of_each_cluster() {
         }"#;
     fleet.sandbox().write("first.etcdrb", runbook.as_bytes());
 
-    let run = fleet.all(&["exec", "first.etcdrb", "--yes"]);
+    let plan = fleet.all(&["plan", "first.etcdrb", "-o", "fleet.plan"]);
+    plan.assert_stderr(0, &[]);
 
-    run.assert_stderr(0, &[]);
-    let screen = run.stdout + &run.stderr;
+    // A job that is simply repeated must not turn green.
+    for _ in 0..2 {
+        let run = fleet.sandbox().runbook(&["exec", "fleet.plan", "--yes"]);
+
+        run.assert_stderr(3, &[]);
+        let screen = run.stdout + &run.stderr;
+        for name in &fleet.names {
+            let file = format!("{name}.db");
+            let is_next = |line: &&str| line.contains("exec backup.etcdrb") && line.contains(&file);
+            assert_eq!(screen.lines().filter(is_next).count(), 1, "{screen}");
+            assert!(fs::metadata(fleet.sandbox().path().join(file)).is_err());
+        }
+    }
+
+    // Now the clusters have nothing else to do.
+    let runbook = runbook.replace(
+        "run \"deploy.etcdrb\"",
+        "require cluster-healthy(group(etcd))",
+    );
+    fleet.sandbox().write("first.etcdrb", runbook.as_bytes());
+    let run = fleet.all(&["exec", "first.etcdrb", "--yes"]);
+    run.assert_stderr(3, &[]);
+    for line in run.stderr.lines() {
+        if let Some(words) = line
+            .strip_prefix("next: runbook ")
+            .or(line.strip_prefix("then: runbook "))
+        {
+            let words = shlex::split(words).unwrap();
+            fleet.succeeds(&words.iter().map(String::as_str).collect::<Vec<_>>());
+        }
+    }
     for name in &fleet.names {
-        let file = format!("{name}.db");
-        let is_next = |line: &str| line.contains("exec backup.etcdrb") && line.contains(&file);
-        assert!(screen.lines().any(is_next), "{screen}");
-        assert!(fs::metadata(fleet.sandbox().path().join(file)).is_err());
+        assert!(
+            fleet.sandbox().path().join(format!("{name}.db")).exists(),
+            "{}",
+            run.stderr
+        );
     }
 }
 
@@ -327,7 +410,7 @@ fn the_command_after_a_saved_plan_masks_the_secret_that_the_inventory_uses() {
         .sandbox
         .runbook(&["exec", "saved.plan", "--yes", "-e", &given]);
 
-    run.assert_stderr(0, &[]);
+    run.assert_stderr(3, &[]);
     assert_hidden(&fixture, &run);
     let screen = run.stdout + &run.stderr;
     assert!(screen.contains("-e 'key=********'"), "{screen}");

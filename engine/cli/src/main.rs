@@ -87,6 +87,7 @@ fn run(cli: &Cli, environment: Environment) -> u8 {
 
     let left = commands_left(&context);
     eprint!("{}", next_steps::later_runs(&left, stderr_style()));
+    let code = exit::of_command(code, !left.is_empty());
     exit_line::note_later_runs(left);
     code
 }

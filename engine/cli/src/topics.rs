@@ -560,7 +560,7 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
 const EXIT_CODES: &[Entry] = &[
     (
         "0",
-        "Done. A run made all of its changes, and every `ensure` is true. `status`: the cluster has quorum.",
+        "Done. All requested work was done, every `ensure` is true, and the cluster is no worse off than the plan said. `status`: the cluster has quorum, no alarm blocks writes, and no finding doubts the data.",
     ),
     (
         "1",
@@ -568,11 +568,11 @@ const EXIT_CODES: &[Entry] = &[
     ),
     (
         "2",
-        "A step failed. Finished work stays: use `resume` or `rollback`. `test`: a test failed.",
+        "A step or the check at the end failed. Finished work stays: use `resume` or `rollback`. `test`: a test failed.",
     ),
     (
         "3",
-        "Refused by a guard, and nothing was changed. A dry run also exits with it if a guard is certain to stop the run later. `status`: no quorum. `simulate`: guards refuse every starting point. `capacity`: no quota is large enough. `resume`, `rollback`: there is nothing to resume or to undo.",
+        "Refused by a guard, and nothing was changed. A dry run also exits with it if a guard is certain to stop the run later. Also a run that has finished, but leaves `then run` lines to you. `status`: no quorum, an alarm blocks writes, or the data is in doubt. `simulate`: guards refuse every starting point. `capacity`: no quota is large enough. `resume`, `rollback`: there is nothing to resume or to undo.",
     ),
     (
         "4",

@@ -70,6 +70,16 @@ pub struct LeftOut {
     pub reason: String,
 }
 
+impl LeftOut {
+    /// The reason for a cluster whose only work is in `then run` lines. Its command follows.
+    pub const ONLY_LATER_RUNS: &str = "only `then run` lines are left, which need ";
+
+    /// The command that does the work for which a rollout has no run.
+    pub fn command_left(&self) -> Option<&str> {
+        self.reason.strip_prefix(Self::ONLY_LATER_RUNS)
+    }
+}
+
 impl FleetPlan {
     pub fn wave_count(&self) -> usize {
         self.clusters.last().map_or(0, |cluster| cluster.wave)

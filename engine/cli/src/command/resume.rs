@@ -1,11 +1,13 @@
 //! `runbook resume`.
 
 use clap::Args;
+use runbook_model::advice::command::EXEC;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::run::resume::{ResumeOptions, preview, resume_run};
 use runbook_report::rehearsal::table;
 
 use super::CommandResult;
+use super::refusal::Refusals;
 use crate::args::RunArgs;
 use crate::ui::ProgressFormat;
 use crate::ui::input::check_can_ask_steps;
@@ -40,7 +42,22 @@ pub fn run(args: &ResumeArgs, context: &Context) -> CommandResult {
     if let Some(times) = &resumed.times {
         print(&table(times, stdout_style()))?;
     }
-    Ok(resumed.end.exit_code())
+    let Some(last) = resumed.last else {
+        return Ok(resumed.end.exit_code());
+    };
+
+    // Advice repeats the command of the later run that was refused.
+    let command = EXEC.on("");
+    let refusals = Refusals {
+        request: &last.request,
+        command: if args.step {
+            command.flag("--step")
+        } else {
+            command
+        },
+        context: &last.context,
+    };
+    refusals.advise_on(|| Ok(last.result?.exit_code()))
 }
 
 pub(super) fn dry_run(args: &RunArgs, is_rollback: bool, context: &Context) -> CommandResult {

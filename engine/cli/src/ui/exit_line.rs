@@ -139,7 +139,12 @@ pub fn begin_later_run() {
 
 /// The commands of the `then run` lines that are left.
 pub fn note_later_runs(commands: Vec<Suggestion>) {
-    update(|exit| exit.later_runs = commands);
+    update(|exit| {
+        if exit.error.is_none() && !commands.is_empty() {
+            exit.error = Some("`then run` lines are left to run".to_owned());
+        }
+        exit.later_runs = commands;
+    });
 }
 
 /// Prints the line, if the command has one.

@@ -56,6 +56,10 @@ fn remaining_work(plan: &Plan, state: &RunState, is_undone: bool, style: Style) 
             );
         }
     }
+    if !plan.then.is_empty() {
+        let names: Vec<_> = plan.then.iter().map(|later| &*later.runbook).collect();
+        out += &format!("Its later runs follow: {}.\n", escape(&names.join(", ")));
+    }
     out
 }
 

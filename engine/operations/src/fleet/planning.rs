@@ -22,7 +22,7 @@ use super::planned::PlannedFleet;
 use super::runbook_kind::{has_outage, only_saves_snapshots};
 use super::selection::FleetSelection;
 use crate::context::{Context, Failure, Notice, exit, summary_of};
-use crate::inputs::command_line::exec_saved;
+use crate::inputs::command_line::{exec_saved, is_secret, with_request};
 use crate::inputs::request::RunbookRequest;
 use crate::inputs::runbooks;
 use crate::plan::attempts::{Purpose, plan_request};
@@ -31,6 +31,7 @@ use crate::plan::real_hosts::{PlannedRun, exit_code};
 use crate::plan::save;
 use crate::plan::save::SavedFile;
 use crate::plan::unreachable::unreachable_failure;
+use crate::run::later_runs::Origin;
 
 const DEFAULT_PARALLEL: usize = 10;
 
@@ -233,6 +234,21 @@ impl FleetRequest<'_> {
         if self.valid_ms.is_none() && plan.forecast.is_certain_to_stop {
             let why = "a guard would stop the run halfway; this cluster's own plan shows where";
             return Err(Failure::with_message(exit::REFUSED, why, None));
+        }
+        if plan.converged.is_none()
+            && !plan.has_changes()
+            && let Some(origin) = Origin::from_planned(&planned, context)
+            && origin.has_due_line()?
+        {
+            let request = cluster.runbook_request(self.runbook);
+            let command = with_request(
+                EXEC.on(""),
+                &request,
+                &|name| is_secret(name, plan),
+                context,
+            );
+            let reason = format!("{}{command}", LeftOut::ONLY_LATER_RUNS);
+            return Ok((id, ClusterPlan::NothingToDo(reason)));
         }
         if plan.converged.is_some() || !plan.has_changes() {
             let reason = plan

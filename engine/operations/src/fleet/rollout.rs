@@ -18,6 +18,7 @@ use crate::cluster::passwords::ask_in_advance;
 use crate::context::{Context, Failure, Notice, Outcome, RolloutUi, exit, threads};
 use crate::inputs::command_line::quoted;
 use crate::inputs::request::RunbookRequest;
+use crate::run::later_runs::leave_command;
 use crate::run::saved_plan::PlanOrigin;
 use crate::run::start::dry_run_result;
 
@@ -88,12 +89,19 @@ pub enum RolloutEnd {
     Stopped(Failure),
 }
 
+/// The clusters of the waves, then those with nothing to do, and then those that were skipped.
+fn all_names(plan: &FleetPlan) -> Vec<&str> {
+    let left_out = plan.nothing_to_do.iter().chain(&plan.skipped);
+    let in_waves = plan.clusters.iter().map(|cluster| cluster.name.as_str());
+    in_waves
+        .chain(left_out.map(|cluster| cluster.name.as_str()))
+        .collect()
+}
+
 /// What the request selects of a plan.
 fn part(plan: &FleetPlan, request: &RolloutRequest<'_>) -> Result<Part, Failure> {
     // A worker's pattern may match only clusters that have nothing to do.
-    let left_out = plan.nothing_to_do.iter().chain(&plan.skipped);
-    let mut names: Vec<_> = plan.clusters.iter().map(|c| c.name.as_str()).collect();
-    names.extend(left_out.map(|cluster| cluster.name.as_str()));
+    let names = all_names(plan);
     let is_selected = request.selection.select(&names)?;
     let mut skipped = matching("--skip", &request.skip, &names)?;
     skipped.retain(|at| *at < plan.clusters.len());
@@ -168,6 +176,7 @@ pub fn roll_out(
             None => "none of the selected clusters has to change".to_owned(),
         };
         context.ui.notify(Notice::NothingToDo(&why));
+        leave_clusters_without_run(request, context)?;
         return Ok(None);
     };
     tasks.check(*first, context)?;
@@ -192,7 +201,37 @@ pub fn roll_out(
         context,
     );
     let end = end_of(&rollout, plan, &progress, request);
+    if matches!(end, RolloutEnd::Done) {
+        own.iter().try_for_each(|at| tasks.leave_later_runs(*at))?;
+        leave_clusters_without_run(request, context)?;
+    }
     Ok(Some(EndedRollout { progress, end }))
+}
+
+/// A cluster whose only work is in `then run` lines is in no wave, so it counts toward the last one.
+fn leave_clusters_without_run(
+    request: &RolloutRequest<'_>,
+    context: &Context,
+) -> Result<(), Failure> {
+    let plan = request.plan;
+    if request
+        .wave
+        .is_some_and(|wave| usize::from(wave) < plan.wave_count())
+    {
+        return Ok(());
+    }
+    let names = all_names(plan);
+    let is_selected = request.selection.select(&names)?;
+    let skipped = matching("--skip", &request.skip, &names)?;
+    for (at, cluster) in (plan.clusters.len()..).zip(&plan.nothing_to_do) {
+        if let Some(command) = cluster.command_left()
+            && is_selected[at]
+            && !skipped.contains(&at)
+        {
+            leave_command(command, context);
+        }
+    }
+    Ok(())
 }
 
 /// Asks the hosts where each cluster stands. Changes nothing.

@@ -1,7 +1,7 @@
 //! Carries out the tasks of a rollout, each with the operation for a single cluster.
 
 use std::process::Stdio;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use crate::context::{ClusterUi, Context, Failure, Outcome, exit, summary_of};
 use crate::inputs::plan_file::parse;
 use crate::inputs::request::{ClusterRequest, RunHosts, RunRequest, RunbookRequest};
 use crate::inputs::stored_runs::runs_dir;
+use crate::run::later_runs::leave_again;
 use crate::run::resume::{ResumeOptions, resume_run};
 use crate::run::saved_plan::{PlanOrigin, SavedRun};
 use crate::run::start::StartOptions;
@@ -35,6 +36,8 @@ pub struct Tasks<'a> {
     pub workers: Workers,
     /// With whether its plan uses a client certificate on a host.
     runs: Vec<OnceLock<(ClusterRun, bool)>>,
+    /// Whether this process has finished the cluster's run.
+    has_finished: Vec<AtomicBool>,
 }
 
 /// The outcome has the task's transcript.
@@ -60,6 +63,11 @@ impl<'a> Tasks<'a> {
             origin,
             workers: Workers::new(None, hosts.max().unwrap_or(0), context)?,
             runs: plan.clusters.iter().map(|_| OnceLock::new()).collect(),
+            has_finished: plan
+                .clusters
+                .iter()
+                .map(|_| AtomicBool::new(false))
+                .collect(),
         })
     }
 
@@ -74,6 +82,20 @@ impl<'a> Tasks<'a> {
         self.workers.run(&self.plan.clusters[at].name, |context| {
             etcd_user(&self.file(at)?.saved.plan.members, true, context)
         });
+    }
+
+    /// Leaves the later runs of a finished cluster to the operator, unless its run here has done so.
+    pub fn leave_later_runs(&self, at: usize) -> Result<(), Failure> {
+        if self.has_finished[at].load(Ordering::Relaxed)
+            || self.file(at)?.saved.plan.then.is_empty()
+        {
+            return Ok(());
+        }
+        let outcome = self.workers.run(&self.plan.clusters[at].name, |context| {
+            let saved = self.localize(at, context)?;
+            leave_again(&saved.file.saved.plan, &saved.request, context)
+        });
+        outcome.result
     }
 
     fn file(&self, at: usize) -> Result<PlanFile, Failure> {
@@ -132,7 +154,10 @@ impl<'a> Tasks<'a> {
             };
             has_locked = context.cluster.has_locked.load(Ordering::Relaxed);
             match end? {
-                RunEnd::Done { .. } => Ok(()),
+                RunEnd::Done { .. } => {
+                    self.has_finished[at].store(true, Ordering::Relaxed);
+                    Ok(())
+                }
                 end => Err(Failure::with_message(
                     end.exit_code(),
                     describe_end(&end),

@@ -1,9 +1,10 @@
 //! Turns the `then run` lines of a finished run into requests, and into commands for the operator.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use runbook_inventory::{inline_pairs, mark_unsafe};
+use runbook_inventory::{Inventory, inline_pairs, mark_unsafe};
 use runbook_model::advice::Suggestion;
 use runbook_model::advice::command::EXEC;
 use runbook_model::condition::{NoValue, Output};
@@ -238,52 +239,85 @@ impl Origin {
         Ok(verdict)
     }
 
-    /// Adds the run's command to the [`commands_left`], unless its outputs already rule it out.
-    pub(super) fn leave(&self, later: &LaterRun) -> Result<(), Failure> {
-        let mut notes = Vec::new();
-        if let Some(when) = &later.when {
-            let is_decided = when.guard.is_constant();
-            match when.evaluate(&Default::default()) {
-                Verdict::Violated { .. } if is_decided => return Ok(()),
-                Verdict::Holds { .. } if is_decided => {}
-                _ => notes.push(format!("only if `{}` holds by then", when.text)),
+    /// Whether the `when` of any line may hold now.
+    pub(crate) fn has_due_line(&self) -> Result<bool, Failure> {
+        for later in &self.plan.then {
+            if !matches!(self.check(later)?, Verdict::Violated { .. }) {
+                return Ok(true);
             }
         }
-
-        let mut arguments = BTreeMap::new();
-        for (name, value) in &later.arguments {
-            let value = value.value().unwrap_or_else(|_| {
-                notes.push(format!("the run has no value for `{name}`"));
-                Json::from("VALUE")
-            });
-            if !value.is_null() {
-                arguments.insert(name.clone(), value);
-            }
-        }
-        let Self {
-            plan,
-            request,
-            context,
-            ..
-        } = self;
-        let mut request = request_with(&arguments, request, plan, later, context)?;
-        let inventory = inventories::read(&self.request.cluster().inventory, context)?;
-        let given = plan
-            .parameters
-            .iter()
-            .filter(|one| one.from == ValueSource::command_line());
-        let for_inventory = given
-            .map(|parameter| &parameter.name)
-            .filter(|name| is_secret(name, plan) && inventory.uses(name));
-        add_missing_secrets(&mut request, later.secrets.iter().chain(for_inventory));
-
-        let is_secret = |name: &str| later.secrets.iter().any(|secret| secret == name);
-        lock(&context.shared::<CommandsLeft>().0).push(Suggestion {
-            effect: (!notes.is_empty()).then(|| notes.join("; ")),
-            ..with_request(EXEC.on(""), &request, &is_secret, context).into()
-        });
-        Ok(())
+        Ok(false)
     }
+
+    /// Whether `resume` has what the first command would have given the later runs: their files, whose
+    /// paths may be relative, and their secrets. `given` are the parameters that `-e` has set now.
+    pub(super) fn has_all_inputs(&self, given: &BTreeMap<String, Json>) -> Result<bool, Failure> {
+        let inventory = inventories::read(&self.request.cluster().inventory, &self.context)?;
+        Ok(self.plan.then.iter().all(|later| {
+            let has_file = later.source.starts_with(EMBEDDED) || Path::new(&later.source).is_file();
+            let mut secrets = needed_secrets(later, &self.plan, &inventory);
+            has_file && secrets.all(|name| given.contains_key(name))
+        }))
+    }
+
+    pub(super) fn leave(&self, later: &LaterRun) -> Result<(), Failure> {
+        leave(later, None, &self.plan, &self.request, &self.context)
+    }
+}
+
+/// Adds the run's command to the [`commands_left`], unless its outputs already rule it out. `plan` was
+/// made for `first`.
+fn leave(
+    later: &LaterRun,
+    note: Option<&str>,
+    plan: &Plan,
+    first: &RunbookRequest,
+    context: &Context,
+) -> Result<(), Failure> {
+    let mut notes: Vec<_> = note.into_iter().map(str::to_owned).collect();
+    if let Some(when) = &later.when {
+        let is_decided = when.guard.is_constant();
+        match when.evaluate(&Default::default()) {
+            Verdict::Violated { .. } if is_decided => return Ok(()),
+            Verdict::Holds { .. } if is_decided => {}
+            _ => notes.push(format!("only if `{}` holds by then", when.text)),
+        }
+    }
+
+    let mut arguments = BTreeMap::new();
+    for (name, value) in &later.arguments {
+        let value = value.value().unwrap_or_else(|_| {
+            notes.push(format!("the run has no value for `{name}`"));
+            Json::from("VALUE")
+        });
+        if !value.is_null() {
+            arguments.insert(name.clone(), value);
+        }
+    }
+    let mut request = request_with(&arguments, first, plan, later, context)?;
+    let inventory = inventories::read(&first.cluster().inventory, context)?;
+    add_missing_secrets(&mut request, needed_secrets(later, plan, &inventory));
+
+    let is_secret = |name: &str| later.secrets.iter().any(|secret| secret == name);
+    lock(&context.shared::<CommandsLeft>().0).push(Suggestion {
+        effect: (!notes.is_empty()).then(|| notes.join("; ")),
+        ..with_request(EXEC.on(""), &request, &is_secret, context).into()
+    });
+    Ok(())
+}
+
+/// The secrets that the operator gave for the later run itself, or for the inventory's templates.
+fn needed_secrets<'a>(
+    later: &'a LaterRun,
+    plan: &'a Plan,
+    inventory: &'a Inventory,
+) -> impl Iterator<Item = &'a String> {
+    let parameters = plan.parameters.iter();
+    let for_inventory = parameters
+        .filter(|parameter| parameter.from == ValueSource::command_line())
+        .map(|parameter| &parameter.name)
+        .filter(|name| is_secret(name, plan) && inventory.uses(name));
+    later.secrets.iter().chain(for_inventory)
 }
 
 /// A journal keeps no secret, so `resume` may not have those that the later run was given.
@@ -302,7 +336,7 @@ fn add_missing_secrets<'a>(
     }
 }
 
-/// For a saved plan, a `resume` or a fleet. Nobody has reviewed the plans of the later runs, so
+/// For a saved plan or a fleet. Nobody has reviewed the plans of the later runs, so
 /// they become commands for the operator.
 pub(crate) fn leave_to_operator(origin: Option<Origin>, end: &RunEnd) -> Result<(), Failure> {
     let (Some(origin), RunEnd::Done { .. }) = (origin, end) else {
@@ -321,6 +355,26 @@ pub(crate) fn leave_to_operator(origin: Option<Origin>, end: &RunEnd) -> Result<
         break;
     }
     all.try_for_each(|later| origin.leave(&later))
+}
+
+/// For a fleet's run that another process has finished. No record says whether its later runs were
+/// carried out since, and a command that is simply repeated must not hide them.
+pub(crate) fn leave_again(
+    plan: &Plan,
+    request: &RunbookRequest,
+    context: &Context,
+) -> Result<(), Failure> {
+    // Another control node has the journal. The commands then say which outputs they lack.
+    let records = runs_dir(context).read(&plan.run).unwrap_or_default();
+    let note = Some("unless you have already run it");
+    let all = with_outputs(plan, &records);
+    all.iter()
+        .try_for_each(|later| leave(later, note, plan, request, context))
+}
+
+/// Adds a command that a fleet's plan has stored to the [`commands_left`].
+pub(crate) fn leave_command(command: &str, context: &Context) {
+    lock(&context.shared::<CommandsLeft>().0).push(Suggestion::shell(command.to_owned(), None));
 }
 
 #[derive(Default)]

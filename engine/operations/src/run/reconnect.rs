@@ -76,6 +76,8 @@ pub fn reconnect(
         .parameters
         .iter()
         .map(|p| (p.name.clone(), is_secret(&p.name, plan)));
+    let of_later_runs = plan.then.iter().flat_map(|later| &later.secrets);
+    let parameters = parameters.chain(of_later_runs.map(|name| (name.clone(), true)));
     let (mut inventory_now, mut extra) =
         inventories::read_with(&inventory, Some(&parameters.collect()), context)?;
     if let Some(recorded) = recorded {

@@ -12,6 +12,8 @@ use runbook_run::{RunState, check_resume, check_rollback, steps_that_may_run, wi
 
 use super::later_runs::{Origin, leave_to_operator};
 use super::reconnect::Reconnection;
+use super::sequence::{LastRun, continue_sequence};
+use super::start::StartOptions;
 use super::supervise::{Questions, Supervision, Work, failure};
 use super::takeover::{OpenRun, StoredRun, open_run};
 use crate::context::{Context, Failure, RunStart, exit};
@@ -33,6 +35,8 @@ pub struct ResumedRun {
     pub end: RunEnd,
     /// What it has measured, if it is a rehearsal.
     pub times: Option<RehearsalTimes>,
+    /// Set if it has continued with its `then run` lines.
+    pub last: Option<LastRun>,
 }
 
 pub fn resume_run(
@@ -48,9 +52,52 @@ pub fn resume_run(
     add_secrets(&mut run, &request, false)?;
     unlock_keys(&plan, &run.hosts.world.settings().backup_keys)?;
     super::ca_key::borrow_again(&run, &plan, &request, context)?;
-    let origin = Origin::from_resumed(&plan, &run.hosts, context);
+
+    // A run that is only resumed to retry a cleanup has dealt with its later runs.
+    let mut events = run.records.iter().map(|record| &record.event);
+    let was_done = events.any(|event| {
+        matches!(
+            event,
+            Event::RunEnded {
+                end: RunEnd::Done { .. }
+            }
+        )
+    });
+    let origin = if was_done {
+        None
+    } else {
+        Origin::from_resumed(&plan, &run.hosts, context)
+    };
+    let continues = match &origin {
+        Some(origin) => may_start_later_runs(&run, origin)?,
+        None => false,
+    };
+    if continues {
+        // The run may still finish after Ctrl-C, and the next one must not start then.
+        context.watch_interrupt()?;
+    }
+
     let end = carry_on(run, &request, Continuation::Resume(options), context)?;
-    leave_to_operator(origin, &end)?;
+    let last = match origin {
+        Some(origin) if continues && matches!(end, RunEnd::Done { .. }) => {
+            if request.yes {
+                context.allow_host_certificate();
+            }
+            let options = StartOptions {
+                questions: Questions {
+                    before_irreversible: !request.yes,
+                    before_each_step: options.asks_before_each_step,
+                },
+                first_step: None,
+            };
+            Some(continue_sequence(origin, end.clone(), options)?)
+        }
+        origin => {
+            leave_to_operator(origin, &end)?;
+            None
+        }
+    };
+
     let times = match plan.is_rehearsal() {
         true => rehearsal_times(
             &runs_dir(context)
@@ -59,7 +106,14 @@ pub fn resume_run(
         ),
         false => None,
     };
-    Ok(ResumedRun { end, times })
+    Ok(ResumedRun { end, times, last })
+}
+
+/// The review of a saved plan didn't cover its later runs. And a journal from the hosts isn't trusted
+/// with the paths and variables that they would be planned from.
+fn may_start_later_runs(run: &OpenRun, origin: &Origin) -> Result<bool, Failure> {
+    let was_saved = RunState::fold(&run.records).plan_digest.is_some();
+    Ok(!was_saved && !run.is_adopted && origin.has_all_inputs(&run.hosts.arguments)?)
 }
 
 pub fn roll_back(request: &RunRequest, context: &Context) -> Result<RunEnd, Failure> {
@@ -116,6 +170,7 @@ fn carry_on(
         records,
         hosts,
         fetched: _kept_until_the_end,
+        is_adopted: _,
     } = run;
     let (work, before_each_step) = match continuation {
         Continuation::Resume(options) => (

@@ -30,39 +30,35 @@ pub struct LastRun {
 /// are left to the operator.
 pub fn run_sequence(
     request: &RunbookRequest,
-    mut options: StartOptions<'_>,
+    options: StartOptions<'_>,
     context: &Context,
 ) -> Result<LastRun, Failure> {
     let mut sequence = Sequence::default();
     let request = with_all_members(request, context)?;
-    let mut last = LastRun {
+    let first = LastRun {
         result: sequence.run(&request, options, context),
         request,
         context: context.clone(),
         is_later: false,
     };
+    Ok(sequence.run_rest(first, options))
+}
 
-    // The step that the operator has named belongs to the first runbook.
-    options.first_step = None;
-    while matches!(&last.result, Ok(end) if end.exit_code() == exit::OK) {
-        match sequence.next_run() {
-            Ok(Some((request, context))) => {
-                context.ui.notify(Notice::LaterRun);
-                last = LastRun {
-                    result: sequence.run(&request, options, &context),
-                    request,
-                    context,
-                    is_later: true,
-                };
-            }
-            Ok(None) => break,
-            Err(failure) => last.result = Err(failure),
-        }
-    }
-
-    let left = sequence.finish();
-    last.result = last.result.and_then(|end| left.map(|()| end));
-    Ok(last)
+/// Runs the later runs of a resumed run, which has just finished with `end`.
+pub(super) fn continue_sequence(
+    origin: Origin,
+    end: RunEnd,
+    options: StartOptions<'_>,
+) -> Result<LastRun, Failure> {
+    let resumed = LastRun {
+        request: origin.request.clone(),
+        context: origin.context.clone(),
+        is_later: false,
+        result: Ok(end),
+    };
+    let mut sequence = Sequence::default();
+    sequence.add_lines(origin)?;
+    Ok(sequence.run_rest(resumed, options))
 }
 
 /// The runs that are still to come.
@@ -79,6 +75,41 @@ struct Line {
 }
 
 impl Sequence {
+    /// Runs the lines that wait, as long as each run succeeds.
+    fn run_rest(mut self, mut last: LastRun, mut options: StartOptions<'_>) -> LastRun {
+        // The step that the operator has named belongs to the first runbook.
+        options.first_step = None;
+        while matches!(&last.result, Ok(RunEnd::Done { .. })) {
+            match self.next_run() {
+                Ok(Some((request, context))) => {
+                    context.ui.notify(Notice::LaterRun);
+                    last = LastRun {
+                        result: self.run(&request, options, &context),
+                        request,
+                        context,
+                        is_later: true,
+                    };
+                }
+                Ok(None) => break,
+                Err(failure) => last.result = Err(failure),
+            }
+        }
+
+        let left = self.finish();
+        last.result = last.result.and_then(|end| left.map(|()| end));
+        last
+    }
+
+    /// Adds the lines of a run that has finished. They come before those that wait.
+    fn add_lines(&mut self, origin: Origin) -> Result<(), Failure> {
+        let origin = Rc::new(origin);
+        for later in origin.later_runs()?.into_iter().rev() {
+            let origin = Rc::clone(&origin);
+            self.waiting.push_front(Line { later, origin });
+        }
+        Ok(())
+    }
+
     /// Plans a runbook, and runs it. If it finishes, its later runs come before those that wait.
     fn run(
         &mut self,
@@ -96,16 +127,13 @@ impl Sequence {
         match end {
             RunEnd::Done { .. } => {
                 self.current = None;
-                if let Some(origin) = origin.map(Rc::new) {
-                    for later in origin.later_runs()?.into_iter().rev() {
-                        let origin = Rc::clone(&origin);
-                        self.waiting.push_front(Line { later, origin });
-                    }
+                if let Some(origin) = origin {
+                    self.add_lines(origin)?;
                 }
             }
             // The run has to be started again.
             RunEnd::Refused { .. } | RunEnd::Locked { .. } | RunEnd::RolledBack { .. } => {}
-            // `resume` finishes the run, and then prints the rest.
+            // `resume` finishes the run, and then continues with the rest.
             RunEnd::Failed { .. }
             | RunEnd::Unreachable { .. }
             | RunEnd::Unknown { .. }

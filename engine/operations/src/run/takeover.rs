@@ -152,6 +152,8 @@ pub struct OpenRun {
     pub records: Vec<Record>,
     pub hosts: Reconnection,
     pub fetched: FetchedFiles,
+    /// Its plan came from the hosts, now or earlier.
+    pub is_adopted: bool,
 }
 
 /// Gets the newest journal, and everything that the rest of the run needs. No host is changed.
@@ -196,6 +198,7 @@ pub async fn open_run(
         **stored = plan;
     }
     Ok(OpenRun {
+        is_adopted,
         journal,
         records,
         hosts,
