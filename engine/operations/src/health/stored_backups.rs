@@ -83,6 +83,14 @@ pub fn verify_backups(
             .list()
             .map(|listing| (listing.backups, listing.unusable))?,
     };
+    // Nothing was verified, so a script must not conclude that it could restore.
+    if chosen.is_empty() && damaged.is_empty() {
+        return Err(BackupError::NotFound {
+            which: "backup".to_owned(),
+            store: backups.store().place().to_owned(),
+        }
+        .into());
+    }
     for backup in &chosen {
         match backup.verify_snapshot(backups.keys()) {
             Ok(()) => on_valid(backup)?,
