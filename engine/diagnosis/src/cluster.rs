@@ -58,7 +58,7 @@ pub(crate) fn findings(view: &View) -> Vec<Finding> {
                 .chain(no_compaction(view)),
         );
     }
-    all.extend(behind_backup(view));
+    all.extend(behind_backup(view).or_else(|| unsettled_loss(view)));
     all.extend(expired_certificates(view));
     all.extend(unstable_leader(view));
     all.extend(
@@ -262,6 +262,30 @@ fn behind_backup(view: &View) -> Option<Finding> {
     } else {
         "if it was created again on purpose, move the old backups out of its store"
     };
+    Some(
+        Finding::new(Cause::BehindBackup, summary)
+            .shown_by([evidence])
+            .with_task(task),
+    )
+}
+
+/// Later writes and compactions hide a loss from a comparison, but the backups remember it.
+fn unsettled_loss(view: &View) -> Option<Finding> {
+    let latest = view.backups.first()?;
+    let last_good = view.backups.iter().find(|backup| backup.is_last_good)?;
+    // A restore gives the cluster a new ID, which the store only learns of with the next backup.
+    if !view.quorum().holds() || view.cluster.main_cluster_id() != Some(latest.cluster_id) {
+        return None;
+    }
+    let summary = "a backup has found lost or corrupt data, and no restore has followed";
+    let evidence = format!(
+        "the last good backup is {}; `prune` keeps it until a restore",
+        last_good.id
+    );
+    let task = format!(
+        "{} compares it with a later backup: restore it, or move it out of the store if the cluster's data is right",
+        KEYS.with("diff")
+    );
     Some(
         Finding::new(Cause::BehindBackup, summary)
             .shown_by([evidence])

@@ -236,7 +236,7 @@ impl<'a> Situation<'a> {
         all.extend(self.new_vote());
         all.extend(
             start_control_plane(view)
-                .filter(|_| !self.has(Cause::BehindBackup) && !view.is_empty_cluster()),
+                .filter(|_| lacked_backup(view).is_none() && !view.is_empty_cluster()),
         );
         if let Some(backup) = lacked_backup(view) {
             // An empty cluster isn't worth repairing. One with writes may be what someone wanted.

@@ -96,6 +96,7 @@ impl Listing {
             else {
                 let known = |backup: &&Backup| KnownBackup {
                     is_latest: !is_suspect,
+                    is_last_good: self.history.losses(&latest.id).any(|id| *id == backup.id),
                     ..backup.known()
                 };
                 return both.iter().map(known).collect();
@@ -116,8 +117,11 @@ impl Listing {
         // Manifests have whole seconds.
         let is_earlier = |at: Timestamp| at.as_second() < time.as_second();
         let listed = self.backups.len();
-        self.backups
-            .retain(|backup| backup.manifest.taken_at().is_some_and(is_earlier));
+        // A loss is a loss, however recently a backup has shown it.
+        self.backups.retain(|backup| {
+            backup.manifest.taken_at().is_some_and(is_earlier)
+                || self.history.losses(&backup.id).next().is_some()
+        });
         let is_whole_store = self.backups.len() == listed;
         let mut known = self.into_compared(keys, worth_verifying);
         // A restore of `latest` also sees the later backups.

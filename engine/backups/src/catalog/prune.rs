@@ -1,7 +1,8 @@
 //! Decides which backups `prune` removes.
 //!
 //! 1. It only thins the backups of this cluster's machines, and of those that they have replaced.
-//! 2. The last backup of each timeline stays for the longest period of the rules.
+//! 2. The last backup of each timeline stays for the longest period of the rules. If the cluster is
+//!    shown to have lost some of its data, it stays until a restore.
 //! 3. A second `prune` removes nothing more.
 //! 4. The cluster's backups that stay are still recognized as its own.
 
@@ -83,7 +84,12 @@ impl Backups {
         }
         let mut spared = BTreeMap::new();
         if !going.is_empty() && !rules.discards_data {
-            spared = self.ends_of_timelines(&own, &going, rules)?;
+            let lost: BTreeSet<_> = listing.history.losses(&own[0].id).collect();
+            spared = self.ends_of_timelines(&own, &going, &lost, rules)?;
+            for id in lost {
+                let why = "it has data that the cluster has lost, so it stays until a restore";
+                spared.insert(id.clone(), why.to_owned());
+            }
             // `status` advises restoring this one, however old it is.
             if let Some(highest) = listing
                 .fell_from(&own[0].manifest)
@@ -180,11 +186,13 @@ impl Backups {
         Ok(listing)
     }
 
-    /// The backups that stay because a timeline ends with them, each with its reason.
+    /// The backups that stay because a timeline ends with them, each with its reason. The cluster has
+    /// lost data of the backups in `lost`.
     fn ends_of_timelines(
         &self,
         own: &[&Backup],
         going: &BTreeSet<&str>,
+        lost: &BTreeSet<&String>,
         rules: &KeepRules,
     ) -> Result<BTreeMap<String, String>, BackupError> {
         let goes = |backup: &&Backup| going.contains(&*backup.id);
@@ -198,9 +206,13 @@ impl Backups {
                 .started
                 .max(ended.last().manifest.position())
                 .saturating_add(rules.longest_s());
-            if until < own[0].manifest.position() {
+            let until = if ended.backups.iter().any(|b| lost.contains(&b.id)) {
+                "a restore".to_owned()
+            } else if until >= own[0].manifest.position() {
+                day(until)
+            } else {
                 continue;
-            }
+            };
             for (at, backup) in ended.backups.iter().enumerate() {
                 let what = if at == 0 {
                     "it is the last backup of its timeline"
@@ -209,7 +221,7 @@ impl Backups {
                 };
                 spared.insert(
                     backup.id.clone(),
-                    format!("{what}, so it stays until {}", day(until)),
+                    format!("{what}, so it stays until {until}"),
                 );
                 if !ended.backups[at + 1..].iter().any(goes) || self.is_sound(backup)? {
                     break;

@@ -126,7 +126,7 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
     ),
     (
         Cause::BehindBackup,
-        "The cluster's revision is lower than a backup's revision.",
+        "A backup has data that the cluster has lost, or that has become corrupt.",
         "`restore`, with an override",
     ),
     (

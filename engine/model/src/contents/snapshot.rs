@@ -130,6 +130,9 @@ pub struct KnownBackup {
     pub is_named: bool,
     /// Whether `latest` chooses it.
     pub is_latest: bool,
+    /// A later backup has shown that the cluster lost some of this one's data, or that it is corrupt,
+    /// and none has shown a restore since.
+    pub is_last_good: bool,
     /// It is only listed because a timeline ends with it. A restore of a later snapshot ignores it.
     pub ends_timeline: bool,
     /// No restore explains why that timeline ends.
