@@ -553,6 +553,7 @@ async fn reaches_a_member_through_ssh() {
     assert!(written.is_ok(), "{written:?}");
     let dest = lab.path("saved.db");
     let save = Action::SaveSnapshot {
+        faults: Vec::new(),
         is_held: false,
         purpose: Default::default(),
         from_disk_with: None,

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use crate::backups::Backups;
 use crate::error::BackupError;
 use crate::listing::Purpose;
+use crate::manifest::Manifest;
 
 const PREFIX: &str = ".failed-";
 
@@ -43,6 +44,17 @@ impl Backups {
         self.store()
             .create(&note_name(at), self.keys(), |note| writeln!(note, "{at}"))?;
         self.forget_failures_before(at)
+    }
+
+    /// Notes that a backup which was just saved counts as a failure.
+    ///
+    /// # Errors
+    /// As for [`Self::note_failure`].
+    pub fn note_bad_backup(&self, saved: &Manifest) -> Result<(), BackupError> {
+        self.keys().memory.set_bad_backup();
+        // A backup's time is moved ahead if its name was taken, and only later failures count.
+        let now = Timestamp::now();
+        self.note_failure(saved.taken_at().map_or(now, |taken| taken.max(now)))
     }
 
     /// # Errors

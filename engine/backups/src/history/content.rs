@@ -3,7 +3,6 @@
 
 use runbook_model::format::Format;
 use runbook_snapshot::{KeyHistory, put_digest};
-use runbook_text::command::KEYS;
 use serde::{Deserialize, Serialize};
 
 use crate::manifest::Manifest;
@@ -57,16 +56,5 @@ impl ContentRecord {
             checksum,
             differs_from: before.filter(differs).map(Manifest::id),
         })
-    }
-}
-
-impl Manifest {
-    /// What to tell the operator who has just saved this backup.
-    pub fn corruption_warning(&self) -> Option<String> {
-        let earlier = self.content.as_ref()?.differs_from.as_ref()?;
-        Some(format!(
-            "old revisions differ from those in the backup {earlier}: unless the cluster was reset or restored by hand, a database is corrupt; `prune` keeps that backup as the last of its timeline, and {keys} compares the two",
-            keys = KEYS.with("diff")
-        ))
     }
 }

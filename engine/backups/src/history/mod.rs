@@ -7,6 +7,7 @@
 pub(crate) mod content;
 pub(crate) mod legacy;
 pub(crate) mod lines;
+mod losses;
 pub(crate) mod node_job;
 pub(crate) mod ownership;
 pub(crate) mod record;
@@ -70,7 +71,7 @@ pub(crate) struct StoreKind {
 pub(crate) struct History {
     /// By backup.
     pub ownership: BTreeMap<String, Ownership>,
-    /// By backup: the earlier backups whose keys it is shown to have lost.
+    /// By backup: the earlier backups whose keys or values it is shown to have lost.
     losses: BTreeMap<String, BTreeSet<String>>,
     /// If several lines fit equally well: the last backup of each, with its addresses.
     pub choices: Vec<(String, Vec<String>)>,
@@ -182,6 +183,8 @@ impl History {
                 if let Some(notes) = &backup.manifest.notes {
                     lost.clone_from(&notes.lost);
                 }
+                // A value that has changed on a disk is lost, too. The next backup's notes have it.
+                lost.extend(backup.manifest.differs_from().cloned());
                 self.losses.insert(backup.id.clone(), lost.clone());
             }
             before = Some(timeline.last());

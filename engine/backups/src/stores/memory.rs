@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::backup::Backup;
@@ -20,6 +21,7 @@ pub struct Memory {
     known: Option<Arc<Mutex<Known>>>,
     pub(crate) download: LastDownload,
     machines: Arc<Mutex<Option<Vec<String>>>>,
+    has_bad_backup: Arc<AtomicBool>,
     searches: Arc<Mutex<HashMap<PathBuf, Result<PlainSnapshot, SearchError>>>>,
     silent_stores: Arc<Mutex<HashMap<PathBuf, Silence>>>,
 }
@@ -43,6 +45,15 @@ impl Memory {
     /// Records the digests of the cluster's hosts that have answered.
     pub fn set_machines(&self, machines: Vec<String>) {
         *self.machines.lock().unwrap_or_else(PoisonError::into_inner) = Some(machines);
+    }
+
+    /// Whether this command has saved a backup that then failed for a fault.
+    pub fn has_bad_backup(&self) -> bool {
+        self.has_bad_backup.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_bad_backup(&self) {
+        self.has_bad_backup.store(true, Ordering::Relaxed);
     }
 
     /// None until the hosts were asked.

@@ -517,12 +517,15 @@ pub enum Action {
         secrets: Option<SecretSources>,
         #[serde(default, skip_serializing_if = "BackupPurpose::is_routine")]
         purpose: BackupPurpose,
+        /// What is known to be wrong before a routine backup. The action saves it, and then fails.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        faults: Vec<String>,
         /// A backup for a store stays in a private file on the control host until
         /// [`Action::StoreBackup`], so that a recovery doesn't depend on the store.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_held: bool,
     },
-    /// Moves a held backup into its store. If that fails, it keeps the private file and only warns.
+    /// Moves a held backup into its store. If that fails, it encrypts the private file, and only warns.
     StoreBackup {
         /// As in [`Action::SaveSnapshot`].
         dest: String,

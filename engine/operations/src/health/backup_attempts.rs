@@ -34,7 +34,8 @@ pub fn record_attempt(backups: &Backups, has_succeeded: bool, context: &Context)
         replace(&file(kind), text.as_bytes(), 0o600)
     };
     let backups = backups.clone();
-    if has_succeeded {
+    let is_bad = backups.keys().memory.has_bad_backup();
+    if has_succeeded && !is_bad {
         let _ = write(SUCCEEDED, now.to_string());
         if fs::remove_file(file(FAILED)).is_ok() {
             within_limit(move || drop(backups.forget_failures_before(now)));
@@ -42,7 +43,10 @@ pub fn record_attempt(backups: &Backups, has_succeeded: bool, context: &Context)
     } else {
         let _ = fs::remove_file(file(SUCCEEDED));
         let _ = write(FAILED, now.as_second().to_string());
-        within_limit(move || drop(backups.note_failure(now)));
+        // A backup that was saved with a fault has left its own note.
+        if !is_bad {
+            within_limit(move || drop(backups.note_failure(now)));
+        }
     }
 }
 

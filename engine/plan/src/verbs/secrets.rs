@@ -17,8 +17,16 @@ use super::{ActionDraft, VerbContext, Work, changes, digest_only, refuse};
 use crate::error::PlanResult;
 use crate::{host_files, paths};
 
-/// None unless the inventory asks for secrets. Also returns notes for the reviewer.
-pub(super) fn sources(context: &VerbContext<'_>) -> Option<(SecretSources, Vec<String>)> {
+/// The requested secrets that a backup won't have.
+#[derive(Default)]
+pub(super) struct MissingSecrets {
+    pub certain: Vec<String>,
+    /// A member that doesn't respond may not have any.
+    pub possible: Vec<String>,
+}
+
+/// None unless the inventory asks for secrets.
+pub(super) fn sources(context: &VerbContext<'_>) -> Option<(SecretSources, MissingSecrets)> {
     let files = context.call.run.files;
     let kinds = files.saved_secrets();
     if !kinds.any() {
@@ -48,21 +56,27 @@ pub(super) fn sources(context: &VerbContext<'_>) -> Option<(SecretSources, Vec<S
         }
     }
 
-    let mut notes = Vec::new();
+    let mut missing = MissingSecrets::default();
     if kinds.cluster {
         let token = |host: &HostName| Some((host.clone(), view.installation(host)?.token_file()?));
         sources.tokens = context.step_hosts.iter().filter_map(token).collect();
         if sources.encryption_configs.is_empty() {
-            notes.extend(unreachable.iter().map(|host| format!("`{host}` doesn't respond: if it has an API server, the backup lacks its encryption configuration")));
+            for host in unreachable {
+                if view.specs.contains_key(host) {
+                    missing.possible.push(format!("`{host}` doesn't respond: if it has an API server, the backup lacks its encryption configuration"));
+                } else {
+                    missing.certain.push(format!("`{host}` doesn't respond, so the backup lacks the encryption configuration of its API server"));
+                }
+            }
         }
     }
     if kinds.kubernetes_keys {
         if !keys.values().any(has_more_than_etcd_ca) {
-            notes.push("no API server was found, so the backup lacks Kubernetes' own CAs and its service account key: list the API servers' hosts in the group `apiserver`".to_owned());
+            missing.certain.push("no API server was found, so the backup lacks Kubernetes' own CAs and its service account key: list the API servers' hosts in the group `apiserver`".to_owned());
         }
         sources.kubernetes_keys = Some(keys);
     }
-    Some((sources, notes))
+    Some((sources, missing))
 }
 
 fn has_more_than_etcd_ca(files: &KeyFiles) -> bool {

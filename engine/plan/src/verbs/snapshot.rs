@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use runbook_model::action::Action;
+use runbook_model::advice::command::STATUS;
+use runbook_model::agreement::Agreement;
 use runbook_model::backup_name::PendingBackup;
 use runbook_model::data::ReplayBase;
 use runbook_model::facts::{ProbeRequest, V2Query};
@@ -10,6 +12,7 @@ use runbook_model::guard::Guard;
 use runbook_model::host::MemberSpec;
 use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_model::units;
+use runbook_model::view::View;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, secrets};
 use crate::backup_purpose::purpose_of;
@@ -47,12 +50,25 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     let onto = etcd.and(data).and_then(|data| data.base);
     let source = describe_source(spec, etcd.is_some(), onto.as_ref());
     let pending = PendingBackup::parse(Path::new(&dest));
-    let (secrets, notes) = pending.and_then(|_| secrets::sources(context)).unzip();
+    let (secrets, missing) = pending.and_then(|_| secrets::sources(context)).unzip();
     let with = secrets
         .as_ref()
         .map(|found| secrets::describe(context, found))
         .unwrap_or_default();
-    let mut notes = notes.unwrap_or_default();
+    let missing = missing.unwrap_or_default();
+    let mut notes = missing.possible;
+
+    // A safety backup must not stop its run, which may be the cure.
+    let purpose = purpose_of(context.line, call.run.checked);
+    let mut faults = Vec::new();
+    if purpose.is_routine() {
+        faults = missing.certain;
+        faults.extend(different_data(context));
+        let announce = |fault| format!("the run saves the backup, and then fails: {fault}");
+        notes.extend(faults.iter().map(announce));
+    } else {
+        notes.extend(missing.certain);
+    }
     notes.extend(super::runtime::missing_for_new_host(
         context,
         secrets.as_ref().is_some_and(|found| !found.without_pki_dir),
@@ -83,7 +99,8 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             from_disk_with: etcd.map(|tool| tool.path.clone()),
             onto,
             secrets,
-            purpose: purpose_of(context.line, call.run.checked),
+            purpose,
+            faults,
             is_held,
         },
         undo: undo.into_iter().collect(),
@@ -102,6 +119,17 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
         ));
     }
     Ok(work)
+}
+
+/// An earlier step may replace the member that differs, so the prediction has to show it, too.
+fn different_data(context: &VerbContext<'_>) -> Option<String> {
+    let differs = |view: &View| match view.cluster.agreement(&[]) {
+        Agreement::Minority(_) | Agreement::NoMajority => true,
+        Agreement::Same | Agreement::Unknown => false,
+    };
+    (differs(context.observed) && differs(context.view)).then(|| {
+        format!("the members' data differs, so a database is corrupt; {STATUS} shows the repair")
+    })
 }
 
 /// Whether a backup in this argument of the verb waits on the control node until the cluster serves.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_client::Client;
-use runbook_backups::{BackupKeys, HeldBackup, Manifest, PlainSnapshot, SealedSecrets};
+use runbook_backups::{BackupKeys, Backups, HeldBackup, Manifest, PlainSnapshot, SealedSecrets};
 use runbook_model::action::BackupPurpose;
 use runbook_model::cluster::HashKv;
 use runbook_model::facts::DataDirOrigin;
@@ -112,6 +112,8 @@ pub struct SavedSnapshot {
     pub copy: Option<PlainSnapshot>,
     /// Why a backup that was to be held went to its store instead.
     pub not_held: Option<String>,
+    /// The store, if the backup was added to it just now.
+    pub added_to: Option<Box<Backups>>,
 }
 
 /// Streams a member's snapshot to a file, and gives the file its final name only after verifying

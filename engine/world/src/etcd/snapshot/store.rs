@@ -56,6 +56,7 @@ pub(super) async fn store(
                 changed: true,
                 copy: None,
                 not_held,
+                added_to: None,
             });
         }
         Place::Store(backups) => Some(*backups),
@@ -69,8 +70,8 @@ pub(super) async fn store(
             }
         },
     };
-    if let Some(backups) = backups {
-        manifest = add_to_store(backups, &part, &snapshot, manifest).await?;
+    if let Some(backups) = &backups {
+        manifest = add_to_store(backups.clone(), &part, &snapshot, manifest).await?;
     }
     Ok(SavedSnapshot {
         manifest,
@@ -78,6 +79,7 @@ pub(super) async fn store(
         changed: true,
         copy: part.into_fetched(),
         not_held,
+        added_to: backups.map(Box::new),
     })
 }
 
@@ -194,8 +196,11 @@ pub(super) async fn reuse_existing(
     let exists = || SaveError::Exists {
         path: destination.path.to_owned(),
     };
+    let source = destination.source;
     let manifest = match (destination.held, RunBackup::parse(&path)) {
         (Some(held), _) => held.manifest(),
+        // The earlier attempt may have failed for a secret that it lacked, which no manifest shows.
+        (None, Some(_)) if source.secrets.is_some() && source.purpose.is_routine() => None,
         (None, Some(of_run)) => match find(of_run, destination).await? {
             Ok(backup) => Some(backup.manifest),
             Err(BackupError::NotFound { .. }) => None,
@@ -231,6 +236,7 @@ pub(super) async fn reuse_existing(
         changed: false,
         copy: None,
         not_held: None,
+        added_to: None,
     }))
 }
 

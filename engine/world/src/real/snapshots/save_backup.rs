@@ -43,6 +43,7 @@ impl OrderExecutor<'_> {
             onto,
             secrets,
             purpose,
+            faults,
             is_held,
         } = action
         else {
@@ -62,8 +63,9 @@ impl OrderExecutor<'_> {
 
         let mut source = world.source_cluster(spec);
         source.purpose = *purpose;
+        let mut faults = faults.clone();
         if let Some(sources) = secrets {
-            match Box::pin(world.seal_secrets(spec, sources, dest, |text| self.warn(text))).await {
+            match Box::pin(world.seal_secrets(spec, sources, dest, &mut faults)).await {
                 Ok(sealed) => {
                     source.secrets = Some(sealed);
                     if sources.kubernetes_keys.is_some() {
@@ -73,7 +75,7 @@ impl OrderExecutor<'_> {
                         });
                     }
                 }
-                Err(why) if *is_held => self.warn(format!("the backup lacks its secrets: {why}")),
+                Err(why) if *is_held => faults.push(format!("the backup lacks its secrets: {why}")),
                 Err(why) => return failed(why),
             }
         }
@@ -101,7 +103,19 @@ impl OrderExecutor<'_> {
             save_from_disk(spec, destination, recovered).await
         };
         match timeout_at(self.deadline, saving).await {
-            Ok(Ok(saved)) => self.note_saved(destination, &saved),
+            Ok(Ok(saved)) => {
+                let outcome = self.note_saved(destination, &saved);
+                if purpose.is_routine() {
+                    return match Box::pin(report_faults(path, saved, faults)).await {
+                        Some(why) => failed(why),
+                        None => outcome,
+                    };
+                }
+                // A safety backup must not stop its run, which may be the cure.
+                faults.extend(saved.manifest.describe_losses(None));
+                faults.into_iter().for_each(|fault| self.warn(fault));
+                outcome
+            }
             Ok(Err(error)) => failed(format!("{error}: {}", error.help())),
             Err(_) => failed(self.time_limit_text()),
         }
@@ -121,9 +135,6 @@ impl OrderExecutor<'_> {
     }
 
     fn note_saved(&self, destination: Destination<'_>, saved: &SavedSnapshot) -> Outcome {
-        if let Some(text) = saved.manifest.corruption_warning() {
-            self.warn(text);
-        }
         if let Some(why) = &saved.not_held {
             self.warn(format!("the backup went to its store at once: {why}"));
         }
@@ -157,8 +168,8 @@ impl OrderExecutor<'_> {
         });
         let why = match timeout_at(self.deadline, storing).await {
             Ok(Ok(Ok(backup))) => {
-                if let Some(text) = backup.manifest.corruption_warning() {
-                    self.warn(text);
+                for loss in backup.manifest.describe_losses(None) {
+                    self.warn(loss);
                 }
                 return Outcome::Done { changed: true };
             }
@@ -210,6 +221,38 @@ impl OrderExecutor<'_> {
     fn warn(&self, text: String) {
         drop(self.progress.send(Progress::Warning(text)));
     }
+}
+
+/// Why a routine backup fails although it was saved. A resumed run finds its backup in the store, so
+/// it continues past a loss that it has already reported.
+async fn report_faults(
+    path: &Path,
+    saved: SavedSnapshot,
+    mut faults: Vec<String>,
+) -> Option<String> {
+    let name = match RunBackup::parse(path) {
+        Some(_) => saved.manifest.id(),
+        None => path.display().to_string(),
+    };
+    if let Some(backups) = saved.added_to {
+        let known = faults.clone();
+        let reading = spawn_blocking(move || {
+            let losses = backups.new_losses(&saved.manifest);
+            if !losses.is_empty() || !known.is_empty() {
+                // The run's failure is the one to report.
+                let _ = backups.note_bad_backup(&saved.manifest);
+            }
+            losses
+        });
+        let unknown = |_| vec!["it couldn't be compared with the earlier backups".to_owned()];
+        faults.extend(reading.await.unwrap_or_else(unknown));
+    }
+    (!faults.is_empty()).then(|| {
+        format!(
+            "the backup {name} was saved, but {}",
+            faults.join("; also, ")
+        )
+    })
 }
 
 /// `path` is the backup's name in the plan. A process that has saved it needn't verify it again.

@@ -21,19 +21,19 @@ use crate::real::world::RealWorld;
 const CONFIG_LIMIT: u64 = 256 << 10;
 
 impl RealWorld {
-    /// A backup without some secret is better than no backup, so `warn` gets what can't be read.
+    /// A backup without some secret is better than no backup, so `missing` gets what can't be read.
     pub(crate) async fn seal_secrets(
         &self,
         spec: &MemberSpec,
         sources: &SecretSources,
         backup: &str,
-        warn: impl Fn(String),
+        missing: &mut Vec<String>,
     ) -> Result<SealedSecrets, String> {
         let mut files = SecretFiles::new();
         if !sources.without_pki_dir {
             match read_all(Path::new(&spec.control_pki_dir)) {
                 Ok(found) => files = found,
-                Err(error) => warn(format!("the backup lacks `pki_dir`: {error}")),
+                Err(error) => missing.push(format!("the backup lacks `pki_dir`: {error}")),
             }
         }
         for (name, what, places) in [
@@ -53,11 +53,11 @@ impl RealWorld {
                 }
             }
             if let Some(why) = failure {
-                warn(format!("the backup lacks {what}: {why}"));
+                missing.push(format!("the backup lacks {what}: {why}"));
             }
         }
         if let Some(places) = &sources.kubernetes_keys {
-            let mut keys = self.read_kubernetes_keys(places, &warn).await;
+            let mut keys = self.read_kubernetes_keys(places, missing).await;
             // A CA in `pki_dir` has issued the certificates beside it, so the hosts' CA can't replace it.
             let has_own_ca = files.contains_key("ca.key");
             if has_own_ca || !keys.contains_key("ca.key") {
@@ -65,7 +65,7 @@ impl RealWorld {
             }
             files.append(&mut keys);
         } else if files.is_empty() {
-            warn(format!(
+            missing.push(format!(
                 "`backup_secrets` found nothing to save: {} has no certificates, and no encryption configuration or token was read from a host",
                 spec.control_pki_dir
             ));
@@ -77,7 +77,7 @@ impl RealWorld {
     async fn read_kubernetes_keys(
         &self,
         places: &BTreeMap<HostName, KeyFiles>,
-        warn: &impl Fn(String),
+        missing: &mut Vec<String>,
     ) -> SecretFiles {
         let mut files = SecretFiles::new();
         let mut failures = BTreeMap::new();
@@ -98,7 +98,7 @@ impl RealWorld {
             }
         }
         for (path, why) in failures {
-            warn(format!("the backup lacks {path}: {why}"));
+            missing.push(format!("the backup lacks {path}: {why}"));
         }
         files
     }

@@ -233,6 +233,7 @@ impl SimulatedCluster {
 
     fn save(&mut self, i: usize) -> OperationResult {
         let action = Action::SaveSnapshot {
+            faults: Vec::new(),
             is_held: false,
             purpose: Default::default(),
             from_disk_with: None,

@@ -187,6 +187,14 @@ fn cron_job(job: &CronJobArgs, pod: &Value) -> Value {
     json!({"apiVersion": "batch/v1", "kind": "CronJob", "spec": {
         "schedule": job.cron,
         "concurrencyPolicy": "Forbid",
-        "jobTemplate": {"spec": {"backoffLimit": 2, "activeDeadlineSeconds": DEADLINE_S, "template": pod}},
+        "jobTemplate": {"spec": {
+            "backoffLimit": 2,
+            // Only the backup that finds a loss fails, so a second attempt would complete the Job.
+            "podFailurePolicy": {"rules": [
+                {"action": "FailJob", "onExitCodes": {"operator": "In", "values": [exit::FAILED]}},
+            ]},
+            "activeDeadlineSeconds": DEADLINE_S,
+            "template": pod,
+        }},
     }})
 }
