@@ -63,6 +63,11 @@ pub enum BackupError {
         risk: String,
         vault: String,
     },
+    #[error("the last backup is {protection}, but this one wouldn't be: `{setting}` isn't set")]
+    LessProtection {
+        setting: &'static str,
+        protection: &'static str,
+    },
     #[error("line {line} of `{}` is neither `[profile]` nor `name = value`", path.display())]
     InvalidProfile { path: PathBuf, line: usize },
     #[error("AWS' files have no profile `{0}`")]
@@ -302,6 +307,11 @@ impl BackupError {
                 "if only one machine saves this cluster's backups, set `backup_conditional_writes=false` in the inventory"
             }
             Self::UnreadSetting { .. } => Unread::HELP,
+            Self::LessProtection { setting, .. } => {
+                return format!(
+                    "set it in the inventory, or run the command in the directory with your `group_vars`. To do without it from now on, add `-e {setting}=` once"
+                )
+            }
             Self::InvalidProfile { .. } => "correct the line, or start it with `#`",
             Self::NoProfile(_) => "correct `AWS_PROFILE`, or add the profile to `~/.aws/config`",
             Self::ProfileLogin { .. } => {

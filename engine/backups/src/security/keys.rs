@@ -41,6 +41,12 @@ pub struct BackupKeys {
     /// Set if this process is a CronJob on a control plane node.
     pub node_job: Option<Arc<NodeJob>>,
     pub unread: Unread,
+    /// The operator has set `backup_recipients` with `-e`, so a plain backup may follow encrypted ones.
+    pub may_drop_encryption: bool,
+    /// The same for `backup_signing_key`.
+    pub may_drop_signature: bool,
+    /// The store of this control node's last backup of the cluster, if that was encrypted.
+    pub last_encrypted_store: Option<PathBuf>,
     pub memory: Memory,
 }
 

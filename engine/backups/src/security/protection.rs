@@ -1,9 +1,10 @@
-//! Keeps a setting that can't be read from weakening the backups.
+//! Keeps a setting that wasn't read from weakening the backups. It may be in a closed vault, or in the
+//! `group_vars` of another working directory.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use crate::backup::SIGNATURE;
+use crate::backup::{SIGNATURE, name_of};
 use crate::backups::Backups;
 use crate::error::BackupError;
 use crate::listing::Listing;
@@ -65,7 +66,53 @@ impl Backups {
             let risk = "the last backup includes the cluster's secrets, but this one wouldn't";
             return refuse("backup_secrets", vault, risk.to_owned());
         }
-        self.check_signing(listing)
+        self.check_signing(listing)?;
+
+        if keys.recipients.is_empty() && !keys.may_drop_encryption && self.was_encrypted(listing) {
+            return Err(BackupError::LessProtection {
+                setting: "backup_recipients",
+                protection: "encrypted",
+            });
+        }
+        if keys.signing_key.is_none() && !keys.may_drop_signature && self.was_signed(listing)? {
+            return Err(BackupError::LessProtection {
+                setting: "backup_signing_key",
+                protection: "signed",
+            });
+        }
+        Ok(())
+    }
+
+    fn was_encrypted(&self, listing: &Listing) -> bool {
+        // `backup_store` may be in the same file as the recipients.
+        let elsewhere = self.keys().last_encrypted_store.as_deref();
+        if elsewhere.is_some_and(|store| store != self.store().place()) {
+            return true;
+        }
+
+        // If the last manifest can't be read, the name of the snapshot still shows it.
+        let last = listing.backups.first().or(listing.others.first());
+        if let Some(unusable) = listing.unusable.first()
+            && last.is_none_or(|last| last.id < unusable.id)
+        {
+            let name = format!("{}/{}", unusable.id, name_of(true));
+            if matches!(self.store().size(&name), Ok(Some(_))) {
+                return true;
+            }
+        }
+        last.is_some_and(|last| !last.stored.recipients.is_empty())
+    }
+
+    fn was_signed(&self, listing: &Listing) -> Result<bool, BackupError> {
+        match &listing.backups[..] {
+            [] => Ok(false),
+            // Only signed manifests name their predecessors, which spares a bucket a request.
+            [last, _, ..] => Ok(!last.manifest.previous.is_empty()),
+            [only] => {
+                let signature = self.store().size(&format!("{}/{SIGNATURE}", only.id))?;
+                Ok(signature.is_some())
+            }
+        }
     }
 
     /// Fails if the last backup is signed, and the key may be in a closed vault.

@@ -10,6 +10,7 @@ use crate::inventory::Inventory;
 use crate::problem::{Errors, Problem};
 use crate::problem_kind::ProblemKind;
 use crate::text::printable;
+use crate::value::Layer;
 use crate::var_reader::VarReader;
 
 /// The `backup_*` variables of a cluster.
@@ -33,6 +34,11 @@ pub struct BackupSettings {
     pub without_conditions: bool,
     pub secrets: SecretKinds,
     pub unknown: UnknownSettings,
+    /// `-e` sets `backup_recipients`. An inventory can't show that an empty value is meant, because
+    /// the file that overrides it may not have been read.
+    pub has_typed_recipients: bool,
+    /// The same for `backup_signing_key`.
+    pub has_typed_signing_key: bool,
 }
 
 /// For each setting that may have another value than it seems to have: the vault that could set it,
@@ -77,7 +83,13 @@ impl Inventory {
                 .find_map(|host| self.hidden_by(host, name))
                 .map(|problem| problem.to_string())
         };
+        let is_typed = |name| {
+            let mut vars = hosts.iter().filter_map(|host| self.var(host, name));
+            vars.any(|var| var.origin.layer == Layer::Extra)
+        };
         let settings = BackupSettings {
+            has_typed_recipients: is_typed("backup_recipients"),
+            has_typed_signing_key: is_typed("backup_signing_key"),
             unknown: UnknownSettings {
                 store: hidden("backup_store"),
                 keep: hidden("backup_keep"),
@@ -102,7 +114,10 @@ impl Inventory {
                 .map(str::to_owned)
                 .collect(),
             identity: identity.as_deref().map(local),
-            signing_key: signing_key.as_deref().map(local),
+            signing_key: signing_key
+                .as_deref()
+                .filter(|path| !path.is_empty())
+                .map(local),
             signers: signers.as_deref().map(local),
             passphrase_file: passphrase_file.as_deref().map(local),
         };

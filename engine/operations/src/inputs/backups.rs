@@ -17,6 +17,7 @@ use super::places::Places;
 use super::request::{ClusterRequest, ConnectionOptions};
 use super::stored_runs::runs_dir;
 use crate::context::{Context, Failure, exit};
+use crate::health::backup_attempts::last_encrypted_store;
 
 /// The backups of a group's members, and their settings; none if the group has no hosts. `sources`
 /// are the values of `-i`.
@@ -59,6 +60,7 @@ pub fn of_group(
         hosts: connections.into_values().map(|c| c.address).collect(),
         inventory: recorded_inventory(inventory, &keys),
     };
+    keys.last_encrypted_store = last_encrypted_store(&cluster, context);
     let backups = Backups::new(store, cluster, keys);
     Ok(Some((backups, settings)))
 }
@@ -176,6 +178,9 @@ pub fn keys(settings: &BackupSettings, context: &Context) -> BackupKeys {
             ),
             store: None,
         },
+        may_drop_encryption: settings.has_typed_recipients,
+        may_drop_signature: settings.has_typed_signing_key,
+        last_encrypted_store: None,
         memory: context.cluster.backups.clone(),
         unlocked: context.shared::<UnlockedKeys>(),
     }
