@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::Seek as _;
+use std::io::{self, Read, Seek as _, Write};
 
 use jiff::Timestamp;
 use runbook_text::activity::Activity;
@@ -12,13 +12,14 @@ use ssh_key::PrivateKey;
 use crate::backup::{Backup, CLAIM, MANIFEST, SIGNATURE, name_of};
 use crate::chain::{Chain, ManifestLink};
 use crate::cluster::Cluster;
-use crate::encryption::{encrypt, recipients};
+use crate::encryption::{Recipients, encrypt, recipients};
 use crate::error::BackupError;
 use crate::hashing_writer::HashingWriter;
-use crate::history::record;
+use crate::history::record::{self, Predecessor};
 use crate::keys::BackupKeys;
 use crate::listing::Purpose;
-use crate::manifest::Manifest;
+use crate::manifest::{Manifest, StoredFile};
+use crate::names::Names;
 use crate::packing::pack;
 use crate::prune::Pruned;
 use crate::revisions::RevisionRecord;
@@ -109,11 +110,32 @@ impl Backups {
         snapshot: &mut File,
         manifest: Manifest,
     ) -> Result<Backup, BackupError> {
-        let since = manifest.position() + 1..=Timestamp::now().as_second();
-        self.add_before(snapshot, manifest, |other| {
-            let taken_s = other.taken_at().map(Timestamp::as_second);
-            taken_s.is_some_and(|taken_s| since.contains(&taken_s))
-        })
+        let is_later = taken_since(&manifest);
+        self.add_before(snapshot, manifest, is_later)
+    }
+
+    /// Like [`Self::add_late`], for a file that is already compressed and encrypted. It can't be read
+    /// without a private key, so its manifest already has all that comes from the snapshot.
+    pub(crate) fn add_sealed(
+        &self,
+        sealed: &mut File,
+        mut manifest: Manifest,
+        expected: &StoredFile,
+    ) -> Result<Backup, BackupError> {
+        let signing_key = self.signing_key_for(&manifest)?;
+        let names = self.names()?;
+        let is_later = taken_since(&manifest);
+        self.follow(&names, &mut manifest, is_later)?;
+        self.create_snapshot(&names, &mut manifest, expected.name(), |file| {
+            sealed.rewind()?;
+            let mut file = HashingWriter::new(file);
+            io::copy(sealed, &mut file)?;
+            if file.finish().sha256 != expected.sha256 {
+                return Err(io::Error::other("the encrypted file is corrupt"));
+            }
+            Ok(())
+        })?;
+        self.complete(&names, manifest, expected.clone(), signing_key.as_ref())
     }
 
     /// The new backup follows all others, except those that are `is_later`.
@@ -124,77 +146,101 @@ impl Backups {
         is_later: impl Fn(&Manifest) -> bool,
     ) -> Result<Backup, BackupError> {
         let recipients = recipients(&self.keys)?;
-        let signing_key = signing_key(
-            &self.keys,
-            manifest.taken_at().unwrap_or_else(Timestamp::now),
-        )?;
+        let signing_key = self.signing_key_for(&manifest)?;
         let names = self.names()?;
-        let mut listing = self.recent(&names, Purpose::Adding)?;
-        self.check_protection(&listing)?;
-        manifest.previous = listing.chain.ends();
-        for backups in [&mut listing.backups, &mut listing.others] {
-            backups.retain(|other| !is_later(&other.manifest));
-        }
-        let newest = listing.backups.first().map(|b| b.manifest.position());
-        let mut before = listing.predecessor(&manifest);
-        before
-            .iter_mut()
-            .for_each(|before| before.lost.retain(|id| names.all().contains(id)));
-        let newest = newest.max(before.as_ref().map(|before| before.manifest.position()));
-        let ahead = newest.filter(|newest| *newest >= manifest.position());
-        manifest.sorts_at = ahead.map(|newest| newest.saturating_add(1));
+        let before = self.follow(&names, &mut manifest, is_later)?;
         manifest.revisions = RevisionRecord::read(snapshot);
         let copy = snapshot
             .try_clone()
             .map_err(|error| BackupError::file("write", self.store.place(), error))?;
         let (new, is_encrypted) = (manifest.clone(), !recipients.is_empty());
         let deciding = std::thread::spawn(move || record::decide(copy, &new, before, is_encrypted));
-        let file = name_of(is_encrypted);
+
+        let size = manifest.size;
+        let mut stored =
+            self.create_snapshot(&names, &mut manifest, name_of(is_encrypted), |file| {
+                let activity = Activity::start("storing the backup", size);
+                snapshot.rewind()?;
+                pack_and_encrypt(&mut activity.watch(&mut *snapshot), &recipients, file)
+            })?;
+        let decided = deciding
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        manifest.set_history(decided);
+        stored.recipients.clone_from(&self.keys.recipients);
+        self.complete(&names, manifest, stored, signing_key.as_ref())
+    }
+
+    fn signing_key_for(&self, manifest: &Manifest) -> Result<Option<PrivateKey>, BackupError> {
+        let taken_at = manifest.taken_at().unwrap_or_else(Timestamp::now);
+        signing_key(&self.keys, taken_at)
+    }
+
+    /// Gives a new manifest its place after the others, and returns the backup that it follows.
+    fn follow(
+        &self,
+        names: &Names,
+        manifest: &mut Manifest,
+        is_later: impl Fn(&Manifest) -> bool,
+    ) -> Result<Option<Predecessor>, BackupError> {
+        let mut listing = self.recent(names, Purpose::Adding)?;
+        self.check_protection(&listing)?;
+        manifest.previous = listing.chain.ends();
+        for backups in [&mut listing.backups, &mut listing.others] {
+            backups.retain(|other| !is_later(&other.manifest));
+        }
+        let newest = listing.backups.first().map(|b| b.manifest.position());
+        let mut before = listing.predecessor(manifest);
+        before
+            .iter_mut()
+            .for_each(|before| before.lost.retain(|id| names.all().contains(id)));
+        let newest = newest.max(before.as_ref().map(|before| before.manifest.position()));
+        let ahead = newest.filter(|newest| *newest >= manifest.position());
+        manifest.sorts_at = ahead.map(|newest| newest.saturating_add(1));
+        Ok(before)
+    }
+
+    /// Writes a backup's snapshot. If its name is taken, the manifest gets a later time.
+    fn create_snapshot<T>(
+        &self,
+        names: &Names,
+        manifest: &mut Manifest,
+        file: &str,
+        mut write: impl FnMut(&mut dyn Write) -> io::Result<T>,
+    ) -> Result<T, BackupError> {
         // An earlier backup with this name may have another file, if only one of them is encrypted.
         while names.all().contains(&manifest.id()) && manifest.taken_at().is_some() {
             manifest.take_next_second();
         }
         // Another machine may save one of the same revision in the same second.
         let mut names_taken = 0;
-        let (id, name, mut stored) = loop {
-            let id = manifest.id();
-            let name = format!("{id}/{file}");
-            let activity = Activity::start("storing the backup", manifest.size);
-            let stored = self.store.create(&name, &self.keys, |file| {
-                snapshot.rewind()?;
-                let snapshot = &mut activity.watch(&mut *snapshot);
-                let mut file = HashingWriter::new(file);
-                if recipients.is_empty() {
-                    pack(snapshot, &mut file)?;
-                } else {
-                    let mut encrypted = encrypt(&recipients, &mut file)?;
-                    pack(snapshot, &mut encrypted)?;
-                    encrypted.finish()?;
-                }
-                Ok(file.finish())
-            });
-            match stored {
-                Ok(stored) => break (id, name, stored),
+        loop {
+            let name = format!("{}/{file}", manifest.id());
+            match self.store.create(&name, &self.keys, &mut write) {
                 Err(error) if error.is_taken() && names_taken < NAMES_TO_TRY => {
                     names_taken += 1;
                     manifest.take_next_second();
                 }
-                Err(error) => return Err(error),
+                result => return result,
             }
-        };
-        let decided = deciding
-            .join()
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        (manifest.timeline, manifest.notes, manifest.content) = match decided {
-            Some((timeline, notes, content)) => (Some(timeline), Some(notes), content),
-            None => (None, None, None),
-        };
-        stored.recipients.clone_from(&self.keys.recipients);
+        }
+    }
+
+    /// Writes the manifest of a snapshot that was just stored.
+    fn complete(
+        &self,
+        names: &Names,
+        mut manifest: Manifest,
+        stored: StoredFile,
+        signing_key: Option<&PrivateKey>,
+    ) -> Result<Backup, BackupError> {
+        let id = manifest.id();
+        let name = format!("{id}/{}", stored.name());
         manifest.stored = Some(stored.clone());
         if let Some(marker) = names.new_marker(&manifest) {
             self.add_marker(&marker)?;
         }
-        let link = self.add_manifest(&id, &manifest, signing_key.as_ref(), Some(&name))?;
+        let link = self.add_manifest(&id, &manifest, signing_key, Some(&name))?;
         self.keys.memory.add_prefix(&self.store, &id);
         Ok(Backup {
             path: self.store.path(&name),
@@ -329,4 +375,30 @@ impl Backups {
             None => Ok(()),
         }
     }
+}
+
+/// Says whether another backup was taken between this one and now.
+fn taken_since(manifest: &Manifest) -> impl Fn(&Manifest) -> bool + use<> {
+    let since = manifest.position() + 1..=Timestamp::now().as_second();
+    move |other| {
+        let taken_s = other.taken_at().map(Timestamp::as_second);
+        taken_s.is_some_and(|taken_s| since.contains(&taken_s))
+    }
+}
+
+/// Writes a snapshot as a store keeps it. Without recipients, it's only compressed.
+pub(crate) fn pack_and_encrypt(
+    snapshot: &mut impl Read,
+    recipients: &Recipients,
+    file: &mut dyn Write,
+) -> io::Result<StoredFile> {
+    let mut file = HashingWriter::new(file);
+    if recipients.is_empty() {
+        pack(snapshot, &mut file)?;
+    } else {
+        let mut encrypted = encrypt(recipients, &mut file)?;
+        pack(snapshot, &mut encrypted)?;
+        encrypted.finish()?;
+    }
+    Ok(file.finish())
 }

@@ -115,13 +115,25 @@ fn of_clones<'a>(mut lines: Vec<Line<'a>>, new: &Manifest) -> BTreeSet<&'a Strin
         .collect()
 }
 
+pub(crate) type Decided = (TimelineRecord, BackupNotes, Option<ContentRecord>);
+
+impl Manifest {
+    /// Takes the result of [`decide`].
+    pub(crate) fn set_history(&mut self, decided: Option<Decided>) {
+        (self.timeline, self.notes, self.content) = match decided {
+            Some((timeline, notes, content)) => (Some(timeline), Some(notes), content),
+            None => (None, None, None),
+        };
+    }
+}
+
 /// Completes the timeline and the notes of a new manifest. None if the snapshot's keys can't be read.
 pub(crate) fn decide(
     snapshot: File,
     new: &Manifest,
     before: Option<Predecessor>,
     is_encrypted: bool,
-) -> Option<(TimelineRecord, BackupNotes, Option<ContentRecord>)> {
+) -> Option<Decided> {
     let before = before.filter(|before| !new.is_restored_since(&before.manifest));
     let earlier = before
         .as_ref()

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::channel;
 
+use age::secrecy::ExposeSecret as _;
 use runbook_backups::{
     Backup, BackupError, BackupKeys, HeldBackup, Manifest, PlainSnapshot, TemporaryFile,
 };
@@ -14,7 +15,7 @@ use runbook_snapshot::Allow;
 use tempfile::TempDir;
 
 use crate::stores::Stores;
-use crate::{add, backups};
+use crate::{add, backups, backups_with};
 
 const HOSTS: [&str; 2] = ["10.0.0.2", "10.0.0.3"];
 const TAKEN_AT: &str = "2024-12-17T10:00:00Z";
@@ -119,6 +120,49 @@ fn stays_if_the_store_is_missing() {
     ));
     assert!(!recovery.store_dir().exists());
     assert_eq!(fs::read(held.file()).unwrap(), recovery.snapshot);
+}
+
+#[test]
+fn is_sealed_while_the_store_is_missing_and_moved_without_the_private_key() {
+    let mut recovery = Recovery::new();
+    let key = age::pq::Identity::generate();
+    recovery.keys.recipients = vec![key.to_public().to_string()];
+    recovery.hold().seal(&recovery.keys).unwrap();
+    assert_eq!(recovery.private_files(), 2);
+    assert!(matches!(recovery.read(), Err(BackupError::Encrypted(_))));
+
+    let open = |hosts| backups_with(&recovery.store_dir(), "prod", hosts, recovery.keys.clone());
+    assert!(open(&["10.0.9.9"]).held().is_empty());
+    let store = open(&HOSTS);
+    let later = add(&store, "2024-12-17T10:05:00Z", 1_000_000_002).unwrap();
+    let (held, manifest) = store.held().remove(0);
+    let own = held.store_later(manifest, &recovery.keys).unwrap().id;
+    assert_eq!(recovery.private_files(), 0);
+    let listing = store.list().unwrap();
+    let ids: Vec<_> = listing.backups.iter().map(|backup| &backup.id).collect();
+    assert_eq!(ids, [&later, &own]);
+
+    let identity = recovery.dir.path().join("key");
+    fs::write(&identity, key.to_string().expose_secret()).unwrap();
+    recovery.keys.identity = Some(identity);
+    assert_eq!(recovery.read().unwrap(), recovery.snapshot);
+}
+
+#[test]
+fn a_corrupt_file_is_neither_sealed_nor_moved() {
+    let mut recovery = Recovery::new();
+    recovery.keys.recipients = vec![age::pq::Identity::generate().to_public().to_string()];
+    for is_sealed in [false, true] {
+        let held = recovery.hold();
+        if is_sealed {
+            held.seal(&recovery.keys).unwrap();
+        }
+        fs::write(held.file(), "torn").unwrap();
+        assert_eq!(held.seal(&recovery.keys).is_ok(), is_sealed);
+        let moved = held.store_later(held.manifest().unwrap(), &recovery.keys);
+        assert!(moved.is_err());
+        assert_eq!(recovery.private_files(), 2);
+    }
 }
 
 #[test]

@@ -17,6 +17,7 @@ use runbook_monitor::LastAttempt;
 use runbook_text::file::{dir_of, replace};
 use sha2::{Digest as _, Sha256};
 
+use super::held_backups;
 use crate::context::Context;
 
 /// Its files have seconds since the epoch.
@@ -28,7 +29,7 @@ const ENCRYPTED: &str = "encrypted-backups";
 /// A store that is down must not delay the run's own error.
 const STORE_LIMIT: Duration = Duration::from_secs(3);
 
-/// Errors are ignored, because the run's own result is the one to report.
+/// If the store has taken the backup, the held ones follow it. Errors are ignored, because the run's own result is the one to report.
 pub fn record_attempt(backups: &Backups, has_succeeded: bool, context: &Context) {
     let now = Timestamp::now();
     let file = |kind| record_file(kind, backups.store().place(), context);
@@ -40,6 +41,7 @@ pub fn record_attempt(backups: &Backups, has_succeeded: bool, context: &Context)
     let is_bad = backups.keys().memory.has_bad_backup();
     if has_succeeded || is_bad {
         let _ = record_encryption(&backups, context);
+        held_backups::store_all(&backups, context);
     }
     if has_succeeded && !is_bad {
         let _ = write(SUCCEEDED, now.to_string());

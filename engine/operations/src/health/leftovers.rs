@@ -98,7 +98,7 @@ async fn find_unneeded(examination: &Examination, context: &Context) -> Vec<Left
     found
 }
 
-const fn has_ended(run: &RunSummary) -> bool {
+pub(super) const fn has_ended(run: &RunSummary) -> bool {
     run.unlocked_by.is_some()
         || matches!(
             run.end,

@@ -5,6 +5,7 @@ pub(crate) mod backup_attempts;
 pub(crate) mod backup_status;
 mod distribution;
 pub mod examination;
+mod held_backups;
 pub mod kubernetes;
 pub mod leftovers;
 pub(crate) mod next_step;

@@ -25,7 +25,7 @@ impl PlanBuilder<'_> {
         let is_held = matches!(action, Action::SaveSnapshot { is_held: true, .. });
         if is_held && let Some(BackupProblem { why, help }) = files.obstacle_to_storing() {
             self.warn(format!(
-                "if the store can't take the backup after the recovery, it stays on the control node, unencrypted: {why}; {help}"
+                "if the store can't take the backup after the recovery, it waits on the control node until the next backup: {why}; {help}"
             ));
             return None;
         }

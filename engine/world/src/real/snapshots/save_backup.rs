@@ -162,9 +162,10 @@ impl OrderExecutor<'_> {
             return self.without_held_file(dest, held.as_ref()).await;
         };
         let file = held.file().display().to_string();
+        let own = held.clone();
         let storing = spawn_blocking(move || {
             let keys = state.settings.backup_keys.without_asking();
-            store(&held, &path, manifest, &state.snapshots, &keys)
+            store(&own, &path, manifest, &state.snapshots, &keys)
         });
         let why = match timeout_at(self.deadline, storing).await {
             Ok(Ok(Ok(backup))) => {
@@ -184,10 +185,21 @@ impl OrderExecutor<'_> {
             Err(_) => self.time_limit_text(),
         };
         self.warn(format!("the backup wasn't stored: {why}"));
-        self.warn(format!(
-            "the snapshot is still in {file} on the control node, unencrypted: {TAKE_ANOTHER} once the store works, and then delete that file"
-        ));
+        self.leave_for_next_backup(held).await;
         Outcome::Done { changed: false }
+    }
+
+    /// The run no longer reads the snapshot, so it needn't stay readable.
+    async fn leave_for_next_backup(&self, held: HeldBackup) {
+        let keys = self.world.state.settings.backup_keys.clone();
+        let own = held.clone();
+        if let Ok(Err(error)) = spawn_blocking(move || own.seal(&keys)).await {
+            self.warn(format!("the snapshot stays unencrypted: {error}"));
+        }
+        self.warn(format!(
+            "the snapshot is in {} on the control node; the next backup moves it into the store",
+            held.file().display()
+        ));
     }
 
     /// An earlier attempt may have stored the backup, or another control node may hold it. An undo
@@ -207,7 +219,7 @@ impl OrderExecutor<'_> {
         });
         if !matches!(timeout_at(self.deadline, is_stored).await, Ok(Ok(true))) {
             self.warn(format!(
-                "this control node doesn't have the run's snapshot, so it stores no backup: {TAKE_ANOTHER}. The control node that saved the snapshot may still have it, unencrypted, in `held` in its state directory"
+                "this control node doesn't have the run's snapshot, so it stores no backup: {TAKE_ANOTHER}. The control node that saved the snapshot may still have it in `held` in its state directory"
             ));
         }
         Outcome::Done { changed: false }
@@ -263,6 +275,9 @@ fn store(
     snapshots: &UnpackedSnapshots,
     keys: &BackupKeys,
 ) -> Result<Backup, StoreError> {
+    if held.is_sealed() {
+        return Ok(held.store_later(manifest, keys)?);
+    }
     let sha256 = parse_sha256(&manifest.sha256)?;
     let plain = snapshots.open(path, keys)?;
     let verified = snapshots.verified.verify(&plain, Some(&sha256))?;
