@@ -110,7 +110,9 @@ fn cluster_backups_are_neither_weakened_nor_removed_by_a_closed_vault() {
 
     fs::create_dir(sandbox.path().join("elsewhere")).unwrap();
     sandbox.write("group_vars/etcd", STORE);
-    backup(&[RIGHT]).assert_stderr(0, &[]);
+    backup(&[RIGHT, "-ebackup_recipients={{ unset | default('') }}"])
+        .assert_stderr(10, &["the last backup is encrypted"]);
+    backup(&[RIGHT, "-ebackup_recipients="]).assert_stderr(0, &[]);
     backup(&[]).assert_stderr(10, &["the last backup went to", "elsewhere"]);
     assert_eq!(count(), 4);
     backup(&["-ebackup_store=elsewhere"]).assert_stderr(0, &[]);

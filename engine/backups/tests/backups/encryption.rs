@@ -311,3 +311,36 @@ fn keeps_a_plain_and_an_encrypted_backup_of_the_same_second() {
     assert_eq!(plain, "2026-12-17T10-00-00Z-r3");
     assert_eq!(encrypted, "2026-12-17T10-00-01Z-r3");
 }
+
+#[test]
+fn a_plain_backup_only_follows_an_encrypted_one_on_purpose() {
+    let dir = tempfile::tempdir().unwrap();
+    let take = |minute: u8, keys: BackupKeys| {
+        let backups = backups_with(dir.path(), "prod", &["10.0.0.2"], keys);
+        add(&backups, &format!("2026-12-17T10:0{minute}:00Z"), 1)
+    };
+    let encrypting = || BackupKeys {
+        recipients: vec![age::pq::Identity::generate().to_public().to_string()],
+        ..BackupKeys::default()
+    };
+    let is_refused = |keys| matches!(take(9, keys), Err(BackupError::LessProtection { .. }));
+
+    assert!(is_refused(BackupKeys {
+        last_encrypted_store: Some("/elsewhere".into()),
+        ..BackupKeys::default()
+    }));
+    take(0, BackupKeys::default()).unwrap();
+    let first = take(1, encrypting()).unwrap();
+    assert!(is_refused(BackupKeys::default()));
+    fs::write(dir.path().join(first).join("manifest.json"), "torn").unwrap();
+    assert!(is_refused(BackupKeys::default()));
+
+    // Other recipients protect it no less.
+    take(2, encrypting()).unwrap();
+    let on_purpose = BackupKeys {
+        may_drop_encryption: true,
+        ..BackupKeys::default()
+    };
+    take(3, on_purpose).unwrap();
+    take(4, BackupKeys::default()).unwrap();
+}

@@ -34,8 +34,8 @@ pub struct BackupSettings {
     pub without_conditions: bool,
     pub secrets: SecretKinds,
     pub unknown: UnknownSettings,
-    /// `-e` sets `backup_recipients`. An inventory can't show that an empty value is meant, because
-    /// the file that overrides it may not have been read.
+    /// `-e` sets `backup_recipients`, without a template. Only that shows that an empty value is
+    /// meant: a file that overrides the inventory's value may not have been read.
     pub has_typed_recipients: bool,
     /// The same for `backup_signing_key`.
     pub has_typed_signing_key: bool,
@@ -85,7 +85,7 @@ impl Inventory {
         };
         let is_typed = |name| {
             let mut vars = hosts.iter().filter_map(|host| self.var(host, name));
-            vars.any(|var| var.origin.layer == Layer::Extra)
+            vars.any(|var| var.origin.layer == Layer::Extra && var.unevaluated.is_none())
         };
         let settings = BackupSettings {
             has_typed_recipients: is_typed("backup_recipients"),
