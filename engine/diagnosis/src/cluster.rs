@@ -269,14 +269,22 @@ fn behind_backup(view: &View) -> Option<Finding> {
     )
 }
 
-/// Later writes and compactions hide a loss from a comparison, but the backups remember it.
-fn unsettled_loss(view: &View) -> Option<Finding> {
+/// The backup from before a loss or corruption that no restore has followed. Later writes and
+/// compactions hide the loss from a comparison, but the backups remember it.
+pub(crate) fn last_good_backup(view: &View) -> Option<DataCopy<'_>> {
     let latest = view.backups.first()?;
-    let last_good = view.backups.iter().find(|backup| backup.is_last_good)?;
     // A restore gives the cluster a new ID, which the store only learns of with the next backup.
     if !view.quorum().holds() || view.cluster.main_cluster_id() != Some(latest.cluster_id) {
         return None;
     }
+    view.backup_copies()
+        .find(|copy| matches!(copy.source, Source::Backup(backup) if backup.is_last_good))
+}
+
+fn unsettled_loss(view: &View) -> Option<Finding> {
+    let Source::Backup(last_good) = last_good_backup(view)?.source else {
+        return None;
+    };
     let summary = "a backup has found lost or corrupt data, and no restore has followed";
     let evidence = format!(
         "the last good backup is {}; `prune` keeps it until a restore",

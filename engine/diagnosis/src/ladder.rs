@@ -17,7 +17,7 @@ use runbook_model::skipped_writes::skipped_writes;
 use runbook_model::view::View;
 
 use crate::by_hand::start_control_plane;
-use crate::cluster::{backup_ahead_of_disks, lacked_backup};
+use crate::cluster::{backup_ahead_of_disks, lacked_backup, last_good_backup};
 use crate::rebuild::{
     DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild, rival, separate,
 };
@@ -246,6 +246,8 @@ impl<'a> Situation<'a> {
             {
                 all = self.read_pvcs().into_iter().collect();
             }
+            all.extend(from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
+        } else if let Some(backup) = last_good_backup(view) {
             all.extend(from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
         }
         all

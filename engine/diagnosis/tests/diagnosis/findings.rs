@@ -70,6 +70,27 @@ pub fn backup_at(revision: i64) -> KnownBackup {
     }
 }
 
+#[test]
+fn the_last_good_backup_is_reported_until_a_restore() {
+    let mut view = healthy_cluster(3);
+    let latest = KnownBackup {
+        cluster_id: view.cluster.main_cluster_id().unwrap(),
+        ..backup_at(0)
+    };
+    let last_good = KnownBackup {
+        is_last_good: true,
+        is_latest: false,
+        ..latest.clone()
+    };
+    view.backups = vec![latest];
+    assert_eq!(causes(&view), []);
+    view.backups.push(last_good);
+    assert_eq!(causes(&view), [Cause::BehindBackup]);
+    assert_eq!(candidates(&view), ["restore.etcdrb snapshot=b"]);
+    view.backups[0].cluster_id += 1;
+    assert_eq!(causes(&view), []);
+}
+
 /// Every comparison of keys that is needed finds no difference.
 fn compare_keys(view: &mut View) {
     for pair in unproven_pairs(view, u64::MAX).into_keys() {
