@@ -4,8 +4,10 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use crate::data::{deployed, ends_with, file, put};
+use crate::incidents::start;
 use crate::local_cluster::LocalCluster;
-use crate::support::CommandOutput;
+use crate::support::{CommandOutput, Sandbox};
 
 /// A running cluster of three.
 fn cluster(variables: &str) -> LocalCluster {
@@ -15,7 +17,7 @@ fn cluster(variables: &str) -> LocalCluster {
 }
 
 /// Kills two of three members, removes their data, and waits until the third has no leader.
-fn lose_majority(cluster: &LocalCluster) {
+pub fn lose_majority(cluster: &LocalCluster) {
     for n in 2..=3 {
         cluster.kill(n);
         fs::remove_dir_all(cluster.sandbox.path().join(format!("e{n}/data"))).unwrap();
@@ -385,4 +387,102 @@ fn status_reports_the_failed_backup_of_another_user() {
     cluster.succeeds(&["exec", "start", "-i", "1.inv", "--yes"]);
     assert_eq!(run_as("second", &["backup"]).code, 0);
     assert_eq!(failed()[1..], [Some(false), None]);
+}
+
+/// Changes one byte of a value in a member's database, as a disk may.
+fn corrupt(cluster: &LocalCluster, n: usize) {
+    // A killed member would apply the last entries of its WAL again.
+    std::thread::sleep(Duration::from_secs(1));
+    cluster.kill(n);
+    let path = file(cluster, n, "snap/db");
+    let mut database = fs::read(&path).unwrap();
+    while let Some(at) = database.windows(12).position(|it| it == b"balance-1000") {
+        database[at + 8] = b'9';
+    }
+    fs::write(path, database).unwrap();
+    start(cluster, n);
+    put(cluster, "later", 1);
+}
+
+/// Whatever the exit code.
+fn status_text(cluster: &LocalCluster, format: &str) -> String {
+    let inventory = format!("{}.inv", cluster.ports.len());
+    let words = ["status", "-i", &inventory, "--format", format];
+    let text = cluster.sandbox.runbook(&words).stdout;
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn has_failed_backup(cluster: &LocalCluster) -> bool {
+    let metrics = status_text(cluster, "prometheus");
+    let (_, rest) = metrics.split_once("runbook_etcd_backup_failed{").unwrap();
+    rest.split_once("} ").unwrap().1.starts_with('1')
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_backup_that_finds_corruption_is_saved_and_fails() {
+    let cluster = deployed(1, "backup_keep=daily 1d\n");
+    cluster.etcdctl(&["put", "account", "balance-1000"]);
+    put(&cluster, "other", 10);
+    ends_with(0, &cluster, "exec backup");
+    let good = fs::read_dir(default_store(&cluster)).unwrap().next();
+    let good = good.unwrap().unwrap().file_name().into_string().unwrap();
+    corrupt(&cluster, 1);
+
+    // A safety backup doesn't stop its run, so the next routine backup fails in its place.
+    let text = ends_with(0, &cluster, "exec maintain --yes -e reclaim=0B");
+    assert!(text.contains("old revisions differ"), "{text}");
+    let text = ends_with(2, &cluster, "exec backup --yes");
+    assert!(
+        text.contains("was saved, but") && text.contains(&good),
+        "{text}"
+    );
+    assert!(has_failed_backup(&cluster));
+    let verified = ends_with(0, &cluster, "backups verify --all");
+    assert_eq!(verified.matches("valid").count(), 3, "{verified}");
+
+    ends_with(0, &cluster, "exec backup --yes");
+    assert!(!has_failed_backup(&cluster));
+    let pruned = ends_with(0, &cluster, "backups prune");
+    assert!(pruned.contains("stays until a restore"), "{pruned}");
+    let status = status_text(&cluster, "table");
+    assert!(
+        status.contains(&format!("the last good backup is {good}")),
+        "{status}"
+    );
+
+    let restore = format!(
+        "exec restore --yes -e snapshot={good} --override restore-over-live --override discard-data --reason test"
+    );
+    ends_with(0, &cluster, &restore);
+    assert_eq!(value(&cluster, "account"), "balance-1000");
+    assert!(!ends_with(0, &cluster, "status").contains("last good backup"));
+    ends_with(0, &cluster, "exec backup --yes");
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_backup_of_members_that_differ_is_saved_and_fails() {
+    let cluster = cluster("");
+    cluster.etcdctl(&["put", "account", "balance-1000"]);
+    corrupt(&cluster, 3);
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !status_text(&cluster, "table").contains("differs") {
+        assert!(Instant::now() < deadline, "the member didn't return");
+    }
+    let text = ends_with(2, &cluster, "exec backup --yes");
+    assert!(
+        text.contains("was saved, but the members' data differs"),
+        "{text}"
+    );
+    assert_eq!(ids(&cluster).len(), 1);
+    assert!(has_failed_backup(&cluster));
+}
+
+#[test]
+fn verifying_no_backup_fails() {
+    let sandbox = Sandbox::new();
+    sandbox.write("prod.inv", b"[etcd]\none ansible_connection=local\n");
+    let output = sandbox.runbook(&["backups", "verify", "--all", "-i", "prod.inv"]);
+    output.assert_stderr(10, &["there is no backup"]);
 }

@@ -226,7 +226,7 @@ fn prune_keeps_the_last_backup_before_a_loss() {
     put(&cluster, "new", 8);
     // Backups of the same second are kept together, whether or not there was a loss.
     std::thread::sleep(std::time::Duration::from_secs(1));
-    ends_with(0, &cluster, "exec backup");
+    assert!(ends_with(2, &cluster, "exec backup").contains("was saved, but"));
     assert!(ends_with(0, &cluster, "backups prune").contains("2 kept, removed 0"));
     let forced = ends_with(
         0,

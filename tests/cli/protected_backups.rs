@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use crate::backups::lose_majority;
 use crate::data::{count, deployed, ends_with, put, start_empty};
 use crate::local_cluster::LocalCluster;
 
@@ -270,4 +271,129 @@ fn the_repair_of_an_emptied_cluster_asks_for_the_missing_key() {
         "repair --yes --override restore-over-live --reason test",
     );
     assert_eq!(count(&cluster, "old"), 9);
+}
+
+/// Creates an SSH key in the sandbox, and returns its public key.
+fn new_key(cluster: &LocalCluster, name: &str) -> String {
+    let file = cluster.sandbox.path().join(name);
+    let file = file.to_str().unwrap();
+    run("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", file]);
+    let public = fs::read_to_string(format!("{file}.pub")).unwrap();
+    public.trim().to_owned()
+}
+
+/// The names of the files below a directory of the sandbox.
+fn files_in(cluster: &LocalCluster, dir: &str) -> Vec<String> {
+    let tree = cluster.sandbox.tree_where(|path| path.contains(dir));
+    tree.into_keys().collect()
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn protection_does_not_vanish_in_another_directory() {
+    let cluster = deployed(1, "");
+    let root = cluster.sandbox.path();
+    let public = new_key(&cluster, "key");
+    fs::create_dir_all(root.join("repo/group_vars")).unwrap();
+    fs::create_dir(root.join("store")).unwrap();
+    let back_up_in_repo = |variables: &str| {
+        let variables = format!("backup_recipients: {public}\n{variables}");
+        fs::write(root.join("repo/group_vars/etcd.yml"), variables).unwrap();
+        let words = ["exec", "backup.etcdrb", "-i", "../1.inv"];
+        let output = cluster.sandbox.runbook_in("repo", &words);
+        assert_eq!(output.code, 0, "{}", output.stderr);
+    };
+    let has_plain = || {
+        files_in(&cluster, "/snapshot.db")
+            .iter()
+            .any(|it| it.ends_with(".zst"))
+    };
+
+    let other_store = format!("backup_store: {}/store", root.display());
+    let signing = format!("backup_signing_key: {}/key", root.display());
+    for variables in [other_store, signing] {
+        back_up_in_repo(&variables);
+        let text = ends_with(10, &cluster, "exec backup --yes");
+        assert!(text.contains("add `-e backup_recipients=` once"), "{text}");
+    }
+    let text = ends_with(10, &cluster, "exec backup -e backup_recipients=");
+    assert!(text.contains("add `-e backup_signing_key=` once"), "{text}");
+    assert!(!has_plain());
+
+    ends_with(
+        0,
+        &cluster,
+        "exec backup -e backup_recipients= -e backup_signing_key=",
+    );
+    ends_with(0, &cluster, "exec backup");
+    assert!(has_plain());
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_backup_without_a_requested_secret_is_saved_and_fails() {
+    let cluster = deployed(1, "etcd_scheme=http\n");
+    set(
+        &cluster,
+        &format!("backup_recipients={}", new_key(&cluster, "key")),
+    );
+    for (saved, (setting, why)) in (1..).zip([
+        ("backup_secrets", "found nothing to save"),
+        ("backup_kubernetes_keys", "no API server was found"),
+    ]) {
+        let text = ends_with(2, &cluster, &format!("exec backup --yes -e {setting}=true"));
+        assert!(
+            text.contains("was saved, but") && text.contains(why),
+            "{text}"
+        );
+        assert_eq!(files_in(&cluster, "/snapshot.db.zst.age").len(), saved);
+        let metrics = ends_with(0, &cluster, "status --format prometheus");
+        let (_, rest) = metrics.split_once("runbook_etcd_backup_failed{").unwrap();
+        assert!(
+            rest.split_once("} ").unwrap().1.starts_with('1'),
+            "{metrics}"
+        );
+    }
+    // The secret is still missing, so resuming the run is no way to exit code 0.
+    assert_eq!(
+        cluster.sandbox.runbook(&["resume", "last", "--yes"]).code,
+        2
+    );
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_held_snapshot_is_encrypted_and_moved_by_the_next_backup() {
+    let cluster = deployed(3, "backup_store=store\n");
+    set(
+        &cluster,
+        &format!("backup_recipients={}", new_key(&cluster, "key")),
+    );
+    cluster.etcdctl(&["put", "password", "heron-2210"]);
+    lose_majority(&cluster);
+    let text = ends_with(0, &cluster, "exec recover-majority --yes");
+    assert!(text.contains("backup: not stored"), "{text}");
+
+    let held = fs::read_dir(cluster.sandbox.path().join("state/held")).unwrap();
+    let mut held: Vec<_> = held.map(|entry| entry.unwrap().path()).collect();
+    held.sort();
+    assert_eq!(held.len(), 2, "a snapshot and its manifest: {held:?}");
+    assert!(
+        fs::read(&held[0])
+            .unwrap()
+            .starts_with(b"age-encryption.org/")
+    );
+    let restore = format!(
+        "exec restore --dry-run --override restore-over-live --reason test -e snapshot={}",
+        held[0].display()
+    );
+    assert!(ends_with(10, &cluster, &restore).contains("backup_identity"));
+    ends_with(0, &cluster, &format!("{restore} -e backup_identity=key"));
+
+    fs::create_dir(cluster.sandbox.path().join("store")).unwrap();
+    ends_with(0, &cluster, "exec backup");
+    assert!(held.iter().all(|file| !file.exists()));
+    let verified = ends_with(0, &cluster, "backups verify --all -e backup_identity=key");
+    assert_eq!(verified.matches("valid").count(), 2, "{verified}");
+    assert!(!ends_with(0, &cluster, "backups").contains("suspect"));
 }

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use runbook_backups::{
     BackupError, BackupKeys, BackupNotes, Backups, Cluster, Manifest, Store, TimelineRecord, Wanted,
 };
+use runbook_model::action::BackupPurpose;
 use runbook_model::facts::sha256;
 
 use self::Event::{Restore, StartEmpty};
@@ -145,6 +146,7 @@ pub struct Stores {
     /// Backups get no notes, as in 0.3.
     pub lacks_notes: bool,
     pub rules: (&'static str, i64),
+    pub purpose: BackupPurpose,
 }
 
 const RULES: &str = "all 2h, daily 2d";
@@ -169,6 +171,7 @@ impl Stores {
             is_earlier_release: false,
             lacks_notes: false,
             rules: (RULES, LONGEST_HOURS),
+            purpose: BackupPurpose::Routine,
         }
     }
 
@@ -278,6 +281,7 @@ impl Stores {
                 .map(|name| name.clone() + &"'".repeat(site.installs as usize))
                 .collect(),
             notes: (!self.lacks_notes).then(|| BackupNotes {
+                purpose: self.purpose,
                 keep: Some(self.rules.0.to_owned()),
                 unbroken_since: Some(
                     self.now().as_second()

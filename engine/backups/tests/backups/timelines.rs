@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use runbook_backups::{BackupError, Wanted};
+use runbook_backups::{BackupError, KeepRules, Wanted};
+use runbook_model::action::BackupPurpose::{Precaution, Routine};
 
 use crate::stores::{Event, Saved, Stores};
 
@@ -59,23 +60,75 @@ fn one_history_is_thinned_through_compactions_and_new_members() {
 }
 
 #[test]
-fn the_last_backup_before_a_loss_stays_for_the_longest_period() {
-    for (is_earlier_release, left) in [(false, &[1, 4][..]), (true, &[1, 2, 4])] {
-        let mut stores = Stores {
-            is_earlier_release,
-            ..Stores::new()
-        };
-        stores.run(0, &[Backup(1), Put(1), Backup(1), StartEmpty, Backup(1)]);
-        stores.run(0, &[Put(2), Put(2), Compact, Backup(1), Backup(3), Prune]);
+fn the_last_backup_before_a_loss_stays_until_a_restore() {
+    let mut stores = Stores::new();
+    stores.run(0, &[Backup(1), Put(1), Backup(1), StartEmpty, Backup(1)]);
+    stores.run(0, &[Put(2), Put(2), Compact]);
+    stores.run(0, &[Backup(24), Prune].repeat(5));
+    assert_eq!(stores.left(), [1, 6, 7]);
+    stores.run(0, &[Restore(1), Backup(24), Backup(24), Prune]);
+    assert!(!stores.left().contains(&1));
+}
+
+#[test]
+fn the_last_intact_backup_before_corruption_stays_until_it_is_discarded() {
+    for (is_damaged, left) in [(false, &[1, 5, 6][..]), (true, &[0, 1, 5, 6])] {
+        let mut stores = Stores::new();
+        // The newest keys would show the change, too.
+        stores.run(0, &(1..20).map(Put).collect::<Vec<_>>());
+        stores.run(0, &[Backup(1), Backup(1)]);
+        if is_damaged {
+            stores.apply(0, Event::DamageLastBackup);
+        }
+        stores.sites[0].data.records.get_mut(&3).unwrap().3 += 1;
+        stores.run(0, &[Backup(24), Prune].repeat(5));
         assert_eq!(stores.left(), left);
-        stores.run(0, &[Backup(24), Backup(24), Prune]);
+
+        let mut rules: KeepRules = stores.rules.0.parse().unwrap();
+        rules.discards_data = true;
+        stores.open(0).prune(&rules, stores.now(), false).unwrap();
         assert_eq!(stores.left(), [5, 6]);
     }
 }
 
 #[test]
-fn an_old_timeline_expires_after_all_members_were_replaced() {
-    for end in [StartEmpty, Restore(0), Event::RestoreByHand(0)] {
+fn only_the_first_routine_backup_after_a_loss_reports_it() {
+    let mut stores = Stores::new();
+    let new_losses = |stores: &mut Stores, purpose| {
+        stores.purpose = purpose;
+        stores.run(0, &[Put(2), Backup(1)]);
+        let backups = stores.open(0);
+        backups.new_losses(&backups.list().unwrap().backups[0].manifest)
+    };
+    assert!(new_losses(&mut stores, Routine).is_empty());
+    stores.apply(0, StartEmpty);
+    new_losses(&mut stores, Precaution);
+    let reported = new_losses(&mut stores, Routine);
+    assert!(reported[0].contains(&stores.saved[0].id), "{reported:?}");
+    assert!(new_losses(&mut stores, Routine).is_empty());
+}
+
+#[test]
+fn the_last_backup_of_an_earlier_release_before_a_loss_stays_for_the_longest_period() {
+    let mut stores = Stores {
+        is_earlier_release: true,
+        ..Stores::new()
+    };
+    stores.run(0, &[Backup(1), Put(1), Backup(1), StartEmpty, Backup(1)]);
+    stores.run(0, &[Put(2), Put(2), Compact, Backup(1), Backup(3), Prune]);
+    assert_eq!(stores.left(), [1, 2, 4]);
+    stores.run(0, &[Backup(24), Backup(24), Prune]);
+    assert_eq!(stores.left(), [5, 6]);
+}
+
+#[test]
+fn an_old_timeline_stays_the_clusters_after_all_members_were_replaced() {
+    // The manifests prove the loss of an emptied cluster, so its old timeline never expires.
+    for (end, expires) in [
+        (StartEmpty, false),
+        (Restore(0), true),
+        (Event::RestoreByHand(0), true),
+    ] {
         for (replacements, prunes_often) in [(2, false), (3, false), (3, true), (7, true)] {
             let mut stores = Stores::new();
             stores.run(0, &[Backup(1), end, Put(1), Put(1), Backup(1)]);
@@ -94,7 +147,14 @@ fn an_old_timeline_expires_after_all_members_were_replaced() {
                 "{end:?} {replacements}"
             );
             stores.run(0, &[Backup(48), Backup(48), Backup(48), Prune]);
-            assert_eq!(stores.left(), [replacements + 5, replacements + 6]);
+            let mut left = stores.left();
+            let newest = left.split_off(left.len() - 2);
+            assert_eq!(newest, [replacements + 5, replacements + 6]);
+            if expires {
+                assert!(left.is_empty(), "{end:?} {replacements}: {left:?}");
+            } else {
+                assert_eq!((left[0], left.len()), (0, 1 + connecting), "{replacements}");
+            }
         }
     }
 }
@@ -194,6 +254,8 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
         ..Stores::new()
     };
     let mut reinstalls = Vec::new();
+    // The hours of the last backups before the losses that no restore has followed.
+    let mut unsettled = Vec::new();
     for &draw in days {
         for hour in 0..24 {
             (stores.lacks_notes, stores.is_earlier_release) =
@@ -219,17 +281,19 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
             .iter()
             .filter(|hour| **hour > stores.hour - 62 * 24);
         let restarts: Vec<_> = restarts.collect();
-        // The last backup before a loss doesn't expire while its revision is the highest.
-        let is_overdue = |saved: &Saved| {
-            saved.hour <= stores.hour - 62 * 24
-                && saved.site.data.revision > stores.sites[0].data.revision
-        };
-        let highest = usize::from(
+        // The last backup before a loss doesn't expire until a restore, or while its revision is higher.
+        let is_old = |saved: &Saved| saved.hour <= stores.hour - 62 * 24;
+        let is_higher = |saved: &Saved| saved.site.data.revision > stores.sites[0].data.revision;
+        let is_unsettled = |saved: &Saved| unsettled.contains(&saved.hour);
+        let is_overdue = |saved: &Saved| is_old(saved) && (is_higher(saved) || is_unsettled(saved));
+        let old = || {
             stores
                 .saved
                 .iter()
-                .any(|saved| saved.owner == 0 && is_overdue(saved)),
-        );
+                .filter(|saved| saved.owner == 0 && is_old(saved))
+        };
+        let highest = old().filter(|saved| is_unsettled(saved)).count()
+            + usize::from(old().any(|saved| is_higher(saved) && !is_unsettled(saved)));
         // New hosts may be a drill at first, so the old ones keep their own four.
         let drills = reinstalls
             .iter()
@@ -246,6 +310,9 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
             left.len() <= 4 * (1 + drills.count()) + restarts.len() + highest + connecting,
             "backups of the hours {left:?}, after restarts at {restarts:?}"
         );
+        if matches!(draw, 3 | 4) {
+            unsettled.push(stores.hour);
+        }
         match draw {
             2..=5 => stores.apply(
                 0,
@@ -255,6 +322,7 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
             7 => {
                 stores.apply(0, Reinstall);
                 reinstalls.push(stores.hour);
+                unsettled.clear();
             }
             _ => {}
         }
