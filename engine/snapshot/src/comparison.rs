@@ -12,6 +12,7 @@ use crate::history::{HistoryError, KeyHistory, MAX_RECORD_SIZE, is_after};
 use crate::key_value::KeyValue;
 use crate::parallel::both;
 use crate::records::parse_revision_key;
+use crate::rewrite::Addition;
 use crate::source::ByteRange;
 use crate::tree::{EntryPosition, TreeVisitor};
 
@@ -26,19 +27,7 @@ pub(crate) fn check_copy(
     revision: i64,
     ended: Ended<'_>,
 ) -> Result<(), CutError> {
-    let copy = KeyHistory::of_source(copy.try_clone().map_err(CutError::Write)?)?;
-    let (sender, batches) = sync_channel(8);
-    let (expected, (found, is_same)) = both(
-        move || read(original, revision, false, |batch| drop(sender.send(batch))),
-        move || {
-            let mut is_same = true;
-            let found = read(&copy, revision, true, |batch| {
-                is_same &= batches.recv() == Ok(batch)
-            });
-            (found, is_same && batches.recv().is_err())
-        },
-    );
-    let (mut expected, mut found) = (expected?, found?);
+    let (mut expected, mut found) = compare(original, copy, revision, &[])?;
     if ended.is_none() {
         found
             .leases
@@ -50,9 +39,45 @@ pub(crate) fn check_copy(
         }
         expected.later.extend(ended.keys.iter().cloned().map(Some));
     }
-    (is_same && expected == found)
-        .then_some(())
-        .ok_or(CutError::Differs)
+    (expected == found).then_some(()).ok_or(CutError::Differs)
+}
+
+/// The copy must have the `additions`, and may differ in nothing else.
+pub(crate) fn check_additions(
+    original: &KeyHistory,
+    copy: &File,
+    additions: &[Addition<'_>],
+) -> Result<(), CutError> {
+    let (mut expected, found) = compare(original, copy, i64::MAX, additions)?;
+    expected.added = additions.iter().map(|new| new.value.to_vec()).collect();
+    (expected == found).then_some(()).ok_or(CutError::Differs)
+}
+
+/// Returns the exceptions of the original and of the copy, if all other entries are the same.
+fn compare(
+    original: &KeyHistory,
+    copy: &File,
+    revision: i64,
+    additions: &[Addition<'_>],
+) -> Result<(Exceptions, Exceptions), CutError> {
+    let copy = KeyHistory::of_source(copy.try_clone().map_err(CutError::Write)?)?;
+    let (sender, batches) = sync_channel(8);
+    let (expected, (found, is_same)) = both(
+        move || {
+            read(original, revision, false, additions, |batch| {
+                drop(sender.send(batch))
+            })
+        },
+        move || {
+            let mut is_same = true;
+            let found = read(&copy, revision, true, additions, |batch| {
+                is_same &= batches.recv() == Ok(batch)
+            });
+            (found, is_same && batches.recv().is_err())
+        },
+    );
+    let exceptions = (expected?, found?);
+    is_same.then_some(exceptions).ok_or(CutError::Differs)
 }
 
 /// The entries in which a copy may differ.
@@ -61,6 +86,8 @@ struct Exceptions {
     leases: BTreeMap<Vec<u8>, Vec<u8>>,
     /// For each record after the revision, the key that it deletes in the next one.
     later: Vec<Option<Vec<u8>>>,
+    /// The values at the keys of the additions.
+    added: Vec<Vec<u8>>,
 }
 
 /// Passes all other entries to `take`. The same entries always give the same batches.
@@ -68,11 +95,13 @@ fn read(
     file: &KeyHistory,
     revision: i64,
     lists_later: bool,
+    additions: &[Addition<'_>],
     take: impl FnMut(Vec<u8>),
 ) -> Result<Exceptions, CutError> {
     let mut entries = Entries {
         revision,
         lists_later,
+        additions,
         take,
         batch: Vec::new(),
         exceptions: Exceptions::default(),
@@ -83,15 +112,16 @@ fn read(
         .map_or(Ok(entries.exceptions), |_| Err(CutError::Differs))
 }
 
-struct Entries<F> {
+struct Entries<'a, F> {
     revision: i64,
     lists_later: bool,
+    additions: &'a [Addition<'a>],
     take: F,
     batch: Vec<u8>,
     exceptions: Exceptions,
 }
 
-impl<F: FnMut(Vec<u8>)> Entries<F> {
+impl<F: FnMut(Vec<u8>)> Entries<'_, F> {
     fn add(&mut self, key: &[u8], value: &[u8]) {
         if self.batch.len() + 2 * size_of::<usize>() + key.len() + value.len() > BATCH_SIZE {
             (self.take)(std::mem::replace(
@@ -106,7 +136,7 @@ impl<F: FnMut(Vec<u8>)> Entries<F> {
     }
 }
 
-impl<F: FnMut(Vec<u8>)> TreeVisitor for Entries<F> {
+impl<F: FnMut(Vec<u8>)> TreeVisitor for Entries<'_, F> {
     fn visit_bucket(&mut self, name: &[u8], _: &mut Findings) -> bool {
         // No entry has an empty key.
         self.add(&[], name);
@@ -127,7 +157,10 @@ impl<F: FnMut(Vec<u8>)> TreeVisitor for Entries<F> {
         let value = value
             .read_all(MAX_RECORD_SIZE)?
             .ok_or(io::ErrorKind::FileTooLarge)?;
-        if is_later {
+        let is_added = |new: &Addition<'_>| position.bucket == Some(new.bucket) && key == new.key;
+        if self.additions.iter().any(is_added) {
+            self.exceptions.added.push(value.into_owned());
+        } else if is_later {
             let deletes = parse_revision_key(key)
                 .is_some_and(|key| key.is_tombstone && key.revision.main - 1 == self.revision);
             let record = KeyValue::read_any(&value).filter(|_| deletes);

@@ -9,6 +9,7 @@
 //! - [`pair_keys()`] pairs the live keys of two databases.
 //! - [`cut()`] writes the snapshot of an earlier revision.
 //! - [`VerifiedSnapshot::defragment`] writes it without its free pages.
+//! - [`VerifiedSnapshot::bump`] writes it with a higher revision.
 //! - [`salvage()`] writes a snapshot of what a damaged database still has.
 //! - [`WalReader`] reads the write-ahead log that belongs to a member's database.
 //! - [`ids`] computes the ids that a restored cluster will have.
@@ -25,6 +26,7 @@
 
 mod accounts;
 mod bolt_writer;
+mod bump;
 mod census;
 mod checksum;
 mod compaction;

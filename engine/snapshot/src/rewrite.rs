@@ -50,6 +50,32 @@ pub fn without_auth(path: &Path, out: &File) -> Result<(), CutError> {
     })
 }
 
+/// An entry that a copy gets, in place of any with the same key.
+pub(crate) struct Addition<'a> {
+    pub(crate) bucket: &'a [u8],
+    pub(crate) key: &'a [u8],
+    pub(crate) value: &'a [u8],
+}
+
+/// Writes a snapshot with at most one more entry in each bucket. The caller has verified the original.
+pub(crate) fn with_additions(
+    original: &KeyHistory,
+    additions: &[Addition<'_>],
+    out: &File,
+) -> Result<(), CutError> {
+    let mut omit_replaced = |bucket: &[u8], key: &[u8], _: &[u8]| {
+        if additions
+            .iter()
+            .any(|new| new.bucket == bucket && new.key == key)
+        {
+            Edit::Omit
+        } else {
+            Edit::Keep
+        }
+    };
+    copy(original, out, &mut omit_replaced, additions)
+}
+
 enum Edit {
     Keep,
     Omit,
@@ -69,16 +95,25 @@ fn rewrite<'a>(path: &Path, out: &'a File, edit: Editor<'a>) -> Result<(), CutEr
             missing_hash: false,
         },
     )?;
+    copy(&KeyHistory::open(path)?, out, edit, &[])
+}
+
+fn copy<'a>(
+    original: &KeyHistory,
+    out: &'a File,
+    edit: Editor<'a>,
+    additions: &'a [Addition<'a>],
+) -> Result<(), CutError> {
     let mut filter = Filter {
         edit,
+        additions,
+        pending: None,
         pages: Pages::new(out).map_err(CutError::Write)?,
         bucket: None,
         roots: Vec::new(),
         written: Ok(()),
     };
-    KeyHistory::open(path)?
-        .walk(&mut filter)
-        .map_err(HistoryError::Read)?;
+    original.walk(&mut filter).map_err(HistoryError::Read)?;
     filter.end_bucket();
     filter
         .written
@@ -90,6 +125,9 @@ fn rewrite<'a>(path: &Path, out: &'a File, edit: Editor<'a>) -> Result<(), CutEr
 
 struct Filter<'a> {
     edit: Editor<'a>,
+    additions: &'a [Addition<'a>],
+    /// The current bucket's addition, until it has been written.
+    pending: Option<&'a Addition<'a>>,
     pages: Pages<'a>,
     /// The current bucket, by name.
     bucket: Option<(Vec<u8>, Tree)>,
@@ -100,7 +138,16 @@ struct Filter<'a> {
 }
 
 impl Filter<'_> {
+    fn add_pending(&mut self) {
+        if let (Ok(()), Some(new), Some((_, tree))) =
+            (&self.written, self.pending.take(), &mut self.bucket)
+        {
+            self.written = tree.add(&mut self.pages, new.key, new.value);
+        }
+    }
+
     fn end_bucket(&mut self) {
+        self.add_pending();
         if let (Ok(()), Some((name, tree))) = (&self.written, self.bucket.take()) {
             self.written = tree
                 .finish(&mut self.pages)
@@ -113,6 +160,7 @@ impl TreeVisitor for Filter<'_> {
     fn visit_bucket(&mut self, name: &[u8], _: &mut Findings) -> bool {
         self.end_bucket();
         self.bucket = Some((name.to_vec(), Tree::default()));
+        self.pending = self.additions.iter().find(|new| new.bucket == name);
         true
     }
 
@@ -123,6 +171,9 @@ impl TreeVisitor for Filter<'_> {
         _: EntryPosition<'_>,
         _: &mut Findings,
     ) -> io::Result<()> {
+        if self.pending.is_some_and(|new| new.key <= key) {
+            self.add_pending();
+        }
         let (Ok(()), Some((bucket, tree))) = (&self.written, &mut self.bucket) else {
             return Ok(());
         };
