@@ -473,7 +473,7 @@ fn a_saved_plan_restores_the_copy_of_another_cluster_that_it_was_made_with() {
     let copy = staging.sandbox.path().join("copy.db");
     assert_says(&exec(&staging, &lines, &[]), 3, "restore-over-live");
     assert!(!copy.exists());
-    let plan = "plan own.etcdrb -i 1.inv -o p.plan --override restore-over-live --reason test";
+    let plan = "plan own.etcdrb -i 1.inv -o p.plan --override restore-over-live --override other-cluster --reason test";
     assert_says(
         &staging.succeeds(&Vec::from_iter(plan.split(' '))),
         0,

@@ -156,7 +156,14 @@ fn users_and_authentication_are_data() {
     assert_has(&text, "Loses any write after this plan; 1 user (alice)");
     cluster.etcdctl(&["auth", "enable"]);
     cluster.kill(1);
-    let text = ends_with(0, &cluster, "plan restore");
+    let text = ends_with(3, &cluster, "exec restore --yes");
+    assert_has(&text, "the run turns authentication off");
+    assert!(cluster.pid(1).is_none());
+    let text = ends_with(
+        0,
+        &cluster,
+        "plan restore --override discard-data --reason test",
+    );
     assert_has(&text, "with 2 keys; turns authentication off");
     assert_has(&text, "This turns authentication off.");
 }

@@ -61,6 +61,10 @@ fn takes_no_backup_of_another_cluster_with_the_same_addresses() {
     let of_both = exec("backup", "2.inv", &[]);
     cluster.assert_refuses(3, &of_both, &["the members belong to different clusters"]);
 
+    cluster.succeeds(&exec("backup", "staging.inv", &["-e", "to=staging.db"]));
+    let of_file = [&restore[..], &["-e", "snapshot=staging.db"]].concat();
+    cluster.assert_refuses(3, &of_file, &["is a backup of another cluster"]);
+
     cluster.succeeds(&exec("backup", "1.inv", &[]));
     cluster.succeeds(&exec("backup", "staging.inv", &[]));
     cluster.succeeds(&restore);
@@ -76,6 +80,88 @@ fn takes_no_backup_of_another_cluster_with_the_same_addresses() {
 
 #[runbook_test::needs(server)]
 #[test]
+fn blank_hosts_without_backups_take_a_file_of_any_cluster() {
+    let cluster = LocalCluster::new(2, 1);
+    cluster.etcdctl(&["put", "key", "prod"]);
+    cluster.succeeds(&exec("backup", "1.inv", &["-e", "to=prod.db"]));
+    cluster.kill(1);
+    cluster.write_inventory("drill.inv", &[2], "");
+    cluster.succeeds(&exec("restore", "drill.inv", &["-e", "snapshot=prod.db"]));
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn deploy_starts_no_empty_cluster_beside_its_backups() {
+    let cluster = LocalCluster::new(1, 1);
+    cluster.etcdctl(&["put", "key", "saved"]);
+    cluster.succeeds(&exec("backup", "1.inv", &[]));
+    let lose_data = || {
+        cluster.kill(1);
+        fs::remove_dir_all(cluster.sandbox.path().join("e1/data/member")).unwrap();
+    };
+    let answer = |line| {
+        let words = ["exec", "deploy", "-i", "1.inv"];
+        let mut terminal = cluster.sandbox.on_terminal(&[], &words);
+        terminal.wait_for("Continue anyway");
+        terminal.type_line(line);
+        terminal.wait().0
+    };
+
+    lose_data();
+    let refused = cluster.sandbox.runbook(&exec("deploy", "1.inv", &[]));
+    refused.assert_stderr(
+        3,
+        &["no-backups", "exec restore", "--override discard-data"],
+    );
+    assert_eq!(answer("no"), 3);
+    assert!(!cluster.sandbox.path().join("e1/data/member").exists());
+
+    assert_eq!(answer("y"), 0);
+    assert_eq!(value(&cluster, "key"), "");
+    lose_data();
+    cluster.succeeds(&exec("restore", "1.inv", &[]));
+    assert_eq!(value(&cluster, "key"), "saved");
+}
+
+#[runbook_test::needs(server, etcd_3_4)]
+#[test]
+fn bumps_the_revision_for_an_etcd_that_cannot() {
+    let variables = "etcd_scheme=http\netcd_install=archive\netcd_archive=archives\n";
+    let cluster = LocalCluster::prepare(2, variables);
+    crate::versions::fill(&cluster.sandbox.path().join("archives"), &["3.4.23"]);
+    cluster.succeeds(&exec("deploy", "2.inv", &[]));
+    assert!(plain_etcdctl(&cluster, &["put", "key", "saved"]));
+    cluster.succeeds(&exec("backup", "2.inv", &[]));
+
+    let revision = || {
+        let mut get = pinned_etcd::etcdctl();
+        get.arg(format!("--endpoints=127.0.0.1:{}", cluster.ports[0].0));
+        let output = get.args(["get", "key", "-w", "json"]).output().unwrap();
+        let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(answer["count"], 1);
+        answer["header"]["revision"].as_i64().unwrap()
+    };
+    for is_recovery in [false, true] {
+        assert!((0..9).all(|_| plain_etcdctl(&cluster, &["put", "later", "value"])));
+        let seen = revision();
+        if is_recovery {
+            cluster.kill(2);
+            wait_for_no_quorum(&cluster, "2.inv");
+            cluster.succeeds(&exec("recover-majority", "2.inv", &[]));
+        } else {
+            cluster.succeeds(&exec("restore", "2.inv", &OVER_LIVE));
+        }
+        assert!(revision() > seen + 500_000_000);
+        // A client that asks for its old revision learns that it has to list again.
+        assert!(!plain_etcdctl(
+            &cluster,
+            &["get", "key", &format!("--rev={seen}")]
+        ));
+    }
+}
+
+#[runbook_test::needs(server)]
+#[test]
 fn restores_the_same_snapshot_again_only_on_request() {
     let cluster = LocalCluster::new(2, 1);
     cluster.succeeds(&exec("scale-up", "2.inv", &[]));
@@ -83,11 +169,14 @@ fn restores_the_same_snapshot_again_only_on_request() {
     cluster.succeeds(&exec("backup", "2.inv", &[]));
     let restore = exec("restore", "2.inv", &OVER_LIVE);
     cluster.succeeds(&restore);
-    cluster.etcdctl(&["put", "key", "later"]);
     cluster
         .sandbox
         .runbook(&restore)
         .assert_stderr(0, &["Nothing to do", "`-e again=true`"]);
+    cluster.etcdctl(&["put", "key", "later"]);
+    cluster.assert_refuses(3, &restore, &["already restored", "-e again=true"]);
+    let unforced = cluster.sandbox.runbook(&exec("restore", "2.inv", &[]));
+    unforced.assert_stderr(0, &["Nothing to do"]);
     assert_eq!(value(&cluster, "key"), "later");
     let again = cluster
         .sandbox
@@ -231,7 +320,9 @@ fn says_that_no_snapshot_holds_v2_keys() {
         assert!((0..20).any(|_| plain_etcdctl(&cluster, &["get", "key"])));
         run("backup", &[]).assert_stderr(0, &[found]);
         let of_snapshot = "the cluster had keys in its v2 store when the snapshot was taken";
-        run("restore", &OVER_LIVE).assert_stderr(0, &[found, of_snapshot]);
+        run("restore", &OVER_LIVE).assert_stderr(3, &["v2-keys-kept", "discard-data"]);
+        let discard = [&OVER_LIVE[..], &["--override", "discard-data"]].concat();
+        run("restore", &discard).assert_stderr(0, &[of_snapshot]);
         let after = run("backup", &[]);
         assert!(!after.stderr.contains("v2"), "{}", after.stderr);
     }

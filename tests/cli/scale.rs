@@ -315,8 +315,13 @@ fn a_limit_leaves_no_half_of_a_replacement() {
         ),
         (format!("{replace} -l etcd2"), 10, "doesn't remove etcd2"),
         (
-            format!("{replace} -l etcd4 -e with=etcd4 -C"),
-            0,
+            format!("{replace} -l etcd4 -e with=etcd4"),
+            10,
+            "doesn't remove etcd2",
+        ),
+        (
+            "scale-down -i 4.inv -e member=etcd2 -l !etcd2".to_owned(),
+            10,
             "doesn't remove etcd2",
         ),
         ("scale-up -i 4.inv -l !etcd4".to_owned(), 3, "in vain"),
@@ -333,6 +338,24 @@ fn a_limit_leaves_no_half_of_a_replacement() {
         );
     }
     assert_eq!(cluster.voters(), ["etcd1", "etcd2", "etcd3"]);
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_limit_drops_no_compaction() {
+    let cluster = LocalCluster::new(3, 3);
+    for host in ["etcd1", "etcd2", "etcd3"] {
+        let answer = cluster.etcdctl(&["put", "key", "old", "-w", "json"]);
+        let answer: serde_json::Value = serde_json::from_str(&answer).unwrap();
+        (0..3).for_each(|_| drop(cluster.etcdctl(&["put", "key", "new"])));
+        let words = format!("exec maintain -i 3.inv -e compact=true -e keep=1 -l {host}");
+        cluster.succeeds(&words.split(' ').collect::<Vec<_>>());
+
+        let status = cluster.etcdctl(&["endpoint", "hashkv", "-w", "json"]);
+        let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+        let compacted = status[0]["HashKV"]["compact_revision"].as_i64();
+        assert!(compacted > answer["header"]["revision"].as_i64(), "{host}");
+    }
 }
 
 #[runbook_test::needs(server)]

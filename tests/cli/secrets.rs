@@ -178,6 +178,9 @@ fn a_borrowed_ca_key_is_never_written_and_its_successor_stays() {
     assert_eq!(cluster.voters().len(), 1);
 
     std::fs::write(&on_host, &key).unwrap();
+    sandbox
+        .runbook(&["resume", "last", "--yes"])
+        .assert_stderr(3, &["give the new `ca.crt`"]);
     cluster.succeeds(&["resume", "last", "--yes"]);
     assert_eq!(cluster.voters().len(), 3);
     assert!(

@@ -175,7 +175,11 @@ fn a_lost_ca_is_replaced() {
             dir.join(lost.replace("pki", "lost").replace('/', "-")),
         )
         .unwrap();
-        cluster.succeeds(&["exec", "rotate-ca", "-i", "3.inv", "-i", "own.inv", "--yes"]);
+        let rotate = ["exec", "rotate-ca", "-i", "3.inv", "-i", "own.inv", "--yes"];
+        let paused = cluster.sandbox.runbook(&rotate);
+        paused.assert_stderr(3, &["give the new `ca.crt`", "--yes"]);
+        assert!(trusted().contains(&before), "{lost}");
+        cluster.succeeds(&["resume", "last", "--yes"]);
         assert!(!trusted().contains(&before), "{lost}");
         cluster.etcdctl(&["put", "key", lost]);
     }

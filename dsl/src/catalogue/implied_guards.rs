@@ -17,6 +17,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         override_name: None,
     },
     ImpliedGuardEntry {
+        name: "authentication-kept",
+        doc: "a restore doesn't turn authentication off, or leave it off although the inventory logs in",
+        override_name: Some("discard-data"),
+    },
+    ImpliedGuardEntry {
         name: "certificates-usable",
         doc: "no certificate of the members has expired, and the control node has a client certificate for them",
         override_name: None,
@@ -32,6 +37,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         override_name: None,
     },
     ImpliedGuardEntry {
+        name: "endpoints-kept",
+        doc: "every API server whose own host stays keeps a member in its `--etcd-servers`",
+        override_name: Some("brief-outage"),
+    },
+    ImpliedGuardEntry {
         name: "files-usable",
         doc: "the run neither removes a certificate or key of a running member, nor locks etcd's user out of a path that it needs",
         override_name: Some("lose-quorum"),
@@ -45,6 +55,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         name: "last-check",
         doc: "the members themselves show that a new cluster won't split a working one, and a majority of the voters reports the member list on which a removal is based",
         override_name: None,
+    },
+    ImpliedGuardEntry {
+        name: "no-backups",
+        doc: "the backup store has no backup of a cluster that the run starts empty",
+        override_name: Some("discard-data"),
     },
     ImpliedGuardEntry {
         name: "no-stop-hook",
@@ -65,6 +80,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         name: "one-cluster",
         doc: "all members that respond have the same cluster ID",
         override_name: Some("several-clusters"),
+    },
+    ImpliedGuardEntry {
+        name: "revision-raised",
+        doc: "a restore can make its `bump`: the host's tool supports that, or the run uploads the snapshot",
+        override_name: Some("without-bump"),
     },
     ImpliedGuardEntry {
         name: "room-to-defragment",
@@ -100,5 +120,10 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         name: "snapshot-within-quota",
         doc: "a database of the snapshot's size has room to grow within every member's quota",
         override_name: None,
+    },
+    ImpliedGuardEntry {
+        name: "v2-keys-kept",
+        doc: "a run that gives up the data directories of all members finds no keys in their v2 store, which no snapshot holds",
+        override_name: Some("discard-data"),
     },
 ];

@@ -42,9 +42,10 @@ pub static OVERRIDES: &[OverrideEntry] = &[
     },
     OverrideEntry {
         name: "brief-outage",
-        guards: &["quorum-safe"],
+        guards: &["quorum-safe", "endpoints-kept"],
         advice: "Use it if the cluster can't spare a member, and a pause is acceptable. Reads and \
-                 writes fail while each member is worked on.",
+                 writes fail while each member is worked on. An API server that loses its last \
+                 member fails until you change its `--etcd-servers`.",
     },
     OverrideEntry {
         name: "clock-skew",
@@ -60,9 +61,14 @@ pub static OVERRIDES: &[OverrideEntry] = &[
     },
     OverrideEntry {
         name: "discard-data",
-        guards: &["data-kept"],
+        guards: &[
+            "data-kept",
+            "no-backups",
+            "authentication-kept",
+            "v2-keys-kept",
+        ],
         advice: "Use it if you accept the loss that the refusal describes. The cluster may then \
-                 lack writes that it had acknowledged to clients.",
+                 lack writes that it had acknowledged to clients, or require no login.",
     },
     OverrideEntry {
         name: "known-faults",
@@ -133,8 +139,8 @@ pub static OVERRIDES: &[OverrideEntry] = &[
     },
     OverrideEntry {
         name: "without-bump",
-        guards: &["revision-bumps"],
-        advice: "Use it if the revision can't be bumped, as with an old etcd. Watchers such as \
+        guards: &["revision-bumps", "revision-raised"],
+        advice: "Use it if the revision can't be bumped, or with `-e bump=0`. Watchers such as \
                  Kubernetes' controllers then use stale data until you restart them.",
     },
     OverrideEntry {

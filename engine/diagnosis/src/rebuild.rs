@@ -48,6 +48,7 @@ const WITHOUT_BUMP: Override = (
     "without-bump",
     "Kubernetes' controllers and kubelets have to be restarted afterwards",
 );
+const OTHER_CLUSTER: Override = ("other-cluster", "the cluster gets the data of another one");
 const WITHOUT_HASH: Override = (
     "without-hash",
     "you accept a copied database, which has no checksum",
@@ -373,6 +374,7 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
         CORRUPT_SNAPSHOT,
         SEVERAL_CLUSTERS,
         BEHIND_ANOTHER,
+        WITHOUT_BUMP,
         if data.holes().is_empty() {
             DISCARD
         } else {
@@ -422,5 +424,8 @@ fn restore(backup: &KnownBackup, view: &View) -> Remedy {
         CORRUPT_SNAPSHOT,
         DISCARD,
     ]);
+    if backup.is_named {
+        remedy.may_override.push(OTHER_CLUSTER);
+    }
     remedy
 }

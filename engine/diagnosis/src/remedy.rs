@@ -2,8 +2,7 @@
 
 use runbook_model::advice::Job;
 use runbook_model::data::{Kept, Stake};
-use runbook_model::forecast::OpenAccess;
-use runbook_model::guard::hints;
+use runbook_model::guard::{Guard, Harm, hints};
 use runbook_model::host::HostName;
 use runbook_model::installation::missing::hosts_to_leave_out;
 use runbook_model::plan::{Plan, PlannedGuard};
@@ -151,6 +150,16 @@ const OPEN_ACCESS: Override = (
     "authentication is off afterwards, and any writes that only other copies have are lost",
 );
 
+const V2_KEYS: Override = (
+    DISCARD.0,
+    "the keys of the v2 API are lost, and any writes that only other copies have",
+);
+
+const OPEN_ACCESS_AND_V2_KEYS: Override = (
+    DISCARD.0,
+    "authentication is off afterwards; the keys of the v2 API are lost, and any writes that only other copies have",
+);
+
 /// A single member that serves has no other copy to lose writes of.
 const LATE_WRITES: Override = (
     DISCARD.0,
@@ -228,9 +237,22 @@ impl Remedy {
             Kept::Survivor { .. } => plan.quorum_before.holds() && !stake.keeps_late_writes(plan),
             _ => loses && stake.is_chosen(),
         });
-        if plan.forecast.open_access == Some(OpenAccess::WasEnabled) {
-            needed.retain(|known| *known != DISCARD);
-            needed.push(OPEN_ACCESS);
+        let has_harm = |is_wanted: fn(&Harm) -> bool| {
+            let mut guards = plan.requires.iter();
+            guards.any(
+                |planned| matches!(&planned.guard, Guard::Harmless { harm } if is_wanted(harm)),
+            )
+        };
+        let opens_access = plan.forecast.open_access.is_some();
+        let drops_v2_keys =
+            has_harm(|harm| matches!(harm, Harm::V2Keys { .. } | Harm::UnreadV2Keys { .. }));
+        if opens_access || drops_v2_keys {
+            needed.retain(|(name, _)| *name != DISCARD.0);
+            needed.push(match (opens_access, drops_v2_keys) {
+                (true, true) => OPEN_ACCESS_AND_V2_KEYS,
+                (true, false) => OPEN_ACCESS,
+                (false, _) => V2_KEYS,
+            });
         } else if discards && !needed.contains(&DISCARD) {
             needed.push(if plan.members.len() == 1 && !loses {
                 LATE_WRITES

@@ -235,6 +235,9 @@ pub enum PlanErrorKind {
     /// A script stands in for one of etcd's tools, so its version and abilities are unknown.
     #[error("{why}")]
     UnknownTool { why: String },
+    /// A restore would do nothing, although the operator wants to discard the later writes.
+    #[error("{why}")]
+    AlreadyRestored { why: String, help: String },
     /// A host would get, or has, the wrong version.
     #[error("{what} is etcd {found}, and `{host}` must get {wanted}")]
     OtherVersion {
@@ -331,7 +334,10 @@ impl PlanErrorKind {
     pub const fn is_refusal(&self) -> bool {
         matches!(
             self,
-            Self::NeedsHost { .. } | Self::UnknownSelection { .. } | Self::UnknownTool { .. }
+            Self::NeedsHost { .. }
+                | Self::UnknownSelection { .. }
+                | Self::UnknownTool { .. }
+                | Self::AlreadyRestored { .. }
         )
     }
 
@@ -339,6 +345,7 @@ impl PlanErrorKind {
     pub fn may_be_fault(&self) -> bool {
         match self {
             Self::Fault { .. } | Self::EmptyTarget { .. } | Self::TargetCount { .. } => true,
+            Self::AlreadyRestored { .. } => false,
             _ => self.is_refusal(),
         }
     }
@@ -378,6 +385,7 @@ impl PlanErrorKind {
             PlanErrorKind::NoArchive { .. } => "runbook::plan::no-archive",
             PlanErrorKind::NoPackage { .. } => "runbook::plan::no-package",
             PlanErrorKind::UnknownSelection { .. } => "runbook::plan::unknown-selection",
+            PlanErrorKind::AlreadyRestored { .. } => "runbook::plan::already-restored",
             PlanErrorKind::Verb { .. } | PlanErrorKind::Fault { .. } => "runbook::plan::verb",
             PlanErrorKind::Expression { .. } => "runbook::plan::expression",
             PlanErrorKind::Pki { .. } => "runbook::plan::certificates",
@@ -412,6 +420,7 @@ impl PlanErrorKind {
             PlanErrorKind::Backup { help, .. }
             | PlanErrorKind::Verb { help, .. }
             | PlanErrorKind::Fault { help, .. }
+            | PlanErrorKind::AlreadyRestored { help, .. }
             | PlanErrorKind::UnknownSelection { help, .. }
             | PlanErrorKind::NeedsHost { help, .. } => help.clone(),
             PlanErrorKind::NotInGroup {

@@ -23,6 +23,7 @@ pub(crate) fn run_options(repeat_unknown: bool) -> RunOptions {
         plan_digest: None,
         connections: None,
         ask_step: None,
+        pause_at: None,
         ask_to_continue: None,
         overrides: BTreeMap::new(),
     }

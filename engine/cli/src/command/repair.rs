@@ -62,7 +62,7 @@ pub struct RepairArgs {
 }
 
 /// The overrides that remedies may need.
-const OVERRIDES: [&str; 13] = [
+const OVERRIDES: [&str; 14] = [
     "without-hash",
     "discard-data",
     "behind-another",
@@ -76,6 +76,7 @@ const OVERRIDES: [&str; 13] = [
     "without-hooks",
     "replace-files",
     "stop-hook",
+    "other-cluster",
 ];
 
 impl RepairArgs {

@@ -2,7 +2,7 @@
 
 use runbook_etcd::version::Version;
 use runbook_model::advice::{Job, Offer};
-use runbook_model::guard::Guard;
+use runbook_model::guard::{Guard, Harm};
 use runbook_model::plan::{Plan, PlannedGuard};
 
 use runbook_model::view::View;
@@ -19,6 +19,8 @@ pub struct Obstacle {
     /// Whether its message says what a person can do.
     pub has_help: bool,
     pub offers: Vec<Offer>,
+    /// Whether a person at a terminal may accept its variables and overrides by answering a question.
+    pub is_question: bool,
 }
 
 impl Obstacle {
@@ -43,13 +45,28 @@ impl Obstacle {
             guard: Some(planned.text.clone()),
             may_be_fault: is_about_health(&planned.guard) || guards.any(is_about_health),
             has_help: verdict.help().is_some() || planned.otherwise_for(verdict).is_some(),
+            is_question: matches!(
+                planned.guard,
+                Guard::Harmless { .. } | Guard::SnapshotOwned { .. }
+            ),
             offers: jobs.map(Offer::Job).chain(overrides).collect(),
         }
     }
 }
 
-/// The run that makes a guard hold on a cluster which has no fault.
+/// The run that makes a guard hold, or that the operator probably meant, on a cluster which has no fault.
 fn job_for(guard: &Guard, view: &View) -> Option<Job> {
+    if matches!(
+        guard,
+        Guard::Harmless {
+            harm: Harm::EmptyCluster { .. }
+        }
+    ) {
+        return Some(Job::Restore {
+            snapshot: None,
+            without: Vec::new(),
+        });
+    }
     if !matches!(guard, Guard::SameVersion { .. }) {
         return None;
     }
@@ -110,6 +127,7 @@ const fn is_about_health(guard: &Guard) -> bool {
         | Guard::NoStopHook { .. }
         | Guard::DefinitionKept { .. }
         | Guard::FilesUsable { .. }
+        | Guard::Harmless { .. }
         | Guard::ForeignFilesKept { .. }
         | Guard::RestoredFrom { .. }
         | Guard::ToolsPresent { .. }

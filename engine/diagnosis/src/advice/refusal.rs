@@ -277,6 +277,7 @@ mod tests {
             guard: reason.split_once(": ").map(|(guard, _)| guard.to_owned()),
             may_be_fault: false,
             has_help: false,
+            is_question: false,
             offers,
         }
     }

@@ -250,6 +250,7 @@ fn restores() -> Vec<Action> {
             owner: "etcd".into(),
             skip_hash_check: false,
             trial: Some(scratch.into()),
+            is_bumped_by_upload: false,
             origin: DataDirOrigin {
                 run: "r1".into(),
                 snapshot_sha256: "ab".into(),

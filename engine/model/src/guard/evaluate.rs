@@ -10,7 +10,7 @@ use super::{
     membership, network, old_voters, restored, sizing, snapshot_content, snapshot_owner,
     version_change, versions,
 };
-use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, Tool, WRAPPER_HELP};
+use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, WRAPPER_HELP};
 use crate::final_changes::objection_to_new_cluster;
 use crate::host::{HostName, MemberSpec};
 use crate::installation::Platform;
@@ -66,6 +66,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::DefinitionKept { host, change } => installation::definition_kept(host, change, view),
         Guard::NoStopHook { members } => view.without_stop_hooks(members),
         Guard::FilesUsable { problem, .. } => installation::files_usable(problem),
+        Guard::Harmless { harm } => harm.verdict(),
         Guard::SafeToRestart { members } => installation::safe_to_restart(members, view),
         Guard::ForeignFilesKept { files } => installation::foreign_files(files, view),
         Guard::InstallationMatches { members, installs } => {
@@ -121,11 +122,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::FsyncWithin {
             members, limit_ms, ..
         } => sizing::fsync_within(members, *limit_ms, view),
-        Guard::RevisionBumps {
-            members,
-            watchers,
-            bump,
-        } => revision_bumps(members, watchers, *bump, view),
+        Guard::RevisionBumps { watchers, bump, .. } => revision_bumps(watchers, *bump),
         Guard::LatencyFits { members } => network::latency_fits(members, view),
         Guard::PeersReachable { members } => network::peers_reachable(members, view),
         Guard::EtcdServersMatch { apis, .. } => etcd_servers::matching(apis, view),
@@ -275,7 +272,8 @@ fn behind_script(why: String) -> CheckResult {
     CheckResult::Unknown { why, help }
 }
 
-fn revision_bumps(members: &[HostName], watchers: &[HostName], bump: i64, view: &View) -> Verdict {
+/// The planner makes sure of the bump itself, whichever tool the hosts have.
+fn revision_bumps(watchers: &[HostName], bump: i64) -> Verdict {
     if watchers.is_empty() {
         return holds("there are no API servers");
     }
@@ -287,32 +285,7 @@ fn revision_bumps(members: &[HostName], watchers: &[HostName], bump: i64, view: 
             "leave `bump` at its default",
         );
     }
-    let verdict = check_by_shell(members, view, "can bump revisions", |spec, facts| {
-        if let Some(why) = facts.why_restore_tool_is_unknown(&spec.host) {
-            return behind_script(why);
-        }
-        let restores = |t: &&Tool| t.can_restore;
-        match facts.tools.iter().filter(restores).collect::<Vec<_>>()[..] {
-            [] => CheckResult::Failed(format!(
-                "`{}` has no tool that can restore snapshots",
-                spec.host
-            )),
-            ref tools if tools.iter().any(|t| t.restore_bump) => CheckResult::Passed,
-            ref tools => CheckResult::Failed(format!(
-                "{} {} of `{}` can't bump revisions",
-                tools[0].path, tools[0].version, spec.host
-            )),
-        }
-    });
-    let verdict = match verdict {
-        Verdict::Violated { observed, .. } => violated_help(
-            observed,
-            "install etcdutl 3.5.10 or later (3.4.27 or later for 3.4) there; without a bump, clients that watched later revisions get no \
-             error and no events until they list again",
-        ),
-        other => other,
-    };
-    image_tools::explain(verdict, members, view)
+    holds(format!("the restore skips at least {bump} revisions"))
 }
 
 /// Major and minor version; 0 for missing parts.

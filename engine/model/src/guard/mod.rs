@@ -10,6 +10,7 @@ mod data;
 mod disk;
 mod etcd_servers;
 mod evaluate;
+mod harm;
 pub mod hints;
 mod image_tools;
 mod installation;
@@ -36,6 +37,7 @@ pub use certificates::{Certificate, certificates, expiry};
 pub(crate) use check::{list, why_unknown};
 pub use data::verdict_on_gaps;
 pub use evaluate::evaluate;
+pub use harm::{BRIEF_OUTAGE, Harm, WITHOUT_BUMP};
 pub use membership::{SETTLED_LAG, all_queried};
 pub use needs::{API_SERVER, MEMBER_TIMEOUT_MS, installation_probe, member_probe, needs};
 pub use prediction::{CHECKED_LATER, PlannedVerdict};
@@ -182,6 +184,8 @@ pub enum Guard {
         /// What happens to the first of them.
         problem: String,
     },
+    /// Never holds: the plan only has it if the run does this harm.
+    Harmless { harm: Harm },
     /// This machine may make every call: authentication is off, or it is logged in as a user with
     /// the role `root`.
     AccessGranted { members: Vec<HostName> },
@@ -316,7 +320,7 @@ pub enum Guard {
         /// The run that measures.
         run: String,
     },
-    /// Every host's tool can bump revisions on restore, or there are no API servers.
+    /// A restore skips revisions, or there are no API servers.
     RevisionBumps {
         members: Vec<HostName>,
         /// Hosts whose API servers watch etcd.

@@ -71,9 +71,7 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         Guard::ForeignFilesKept { files } => replaced_files(files),
         Guard::FitsSize { members, .. } => of_hosts_with(members, specs, hardware_probe),
         Guard::FsyncWithin { members, run, .. } => disk_measurements(members, run, specs),
-        Guard::RevisionBumps { members, .. } | Guard::ToolsPresent { members, .. } => {
-            of_hosts_with(members, specs, tools_probe)
-        }
+        Guard::ToolsPresent { members, .. } => of_hosts_with(members, specs, tools_probe),
         Guard::NoKnownFaults { members } => {
             and_members(of_hosts_with(members, specs, tools_probe), members)
         }
@@ -169,6 +167,8 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         Guard::Writable { .. }
         | Guard::Chosen { .. }
         | Guard::DefinitionKept { .. }
+        | Guard::Harmless { .. }
+        | Guard::RevisionBumps { .. }
         | Guard::FilesUsable { .. } => Needs::default(),
     }
 }

@@ -139,7 +139,6 @@ impl Guard {
             | Self::DataPresent { members: hosts }
             | Self::DataReadable { members: hosts }
             | Self::FurthestAhead { members: hosts, .. }
-            | Self::RevisionBumps { members: hosts, .. }
             | Self::SnapshotFits { members: hosts, .. }
             | Self::ToolsPresent { members: hosts, .. } => {
                 hosts.iter().any(|host| view.is_read_in_run(host))

@@ -2,7 +2,7 @@
 //!
 //! No single fact tells. A restore changes the cluster id, and two clusters with the same addresses
 //! and token share one. Machines get reinstalled, and inventories moved. So a snapshot counts as
-//! another cluster's only if its inventory differs, and the machines or the cluster id do, too.
+//! another cluster's only if its inventory or its name differs, and the machines or the cluster id do, too.
 
 use super::Verdict;
 use super::check::{holds, unknown, violated_help};
@@ -49,7 +49,14 @@ fn compare_source(
     let same_id = (!ids.is_empty()).then(|| ids.contains(&source.cluster_id));
     let same_machines = shares_machine(source, view);
 
+    // One inventory can have several clusters, and only their names tell them apart.
+    let mut specs = view.specs.values();
+    let has_other_name = !source.cluster.is_empty() && specs.all(|s| s.cluster != source.cluster);
+
     let mut differences = Vec::new();
+    if has_other_name {
+        differences.push(format!("under the name `{}`", source.cluster));
+    }
     let other_inventory = source
         .inventory
         .as_ref()
@@ -75,6 +82,7 @@ fn compare_source(
             SnapshotOwner::ThisCluster
         }
         (false, Some(false), _) => SnapshotOwner::OtherCluster(why),
+        (_, Some(false), _) if has_other_name => SnapshotOwner::OtherCluster(why),
         _ if other_inventory.is_some() && is_new_cluster => SnapshotOwner::OtherCluster(why),
         _ => SnapshotOwner::Uncertain(why),
     }

@@ -8,6 +8,7 @@ pub mod forecast;
 pub mod later_run;
 pub mod line;
 pub(crate) mod member_checks;
+mod new_ca;
 pub mod patch;
 pub mod plan;
 pub mod precondition;

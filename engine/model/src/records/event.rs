@@ -248,12 +248,12 @@ pub enum RunEnd {
 }
 
 impl RunEnd {
-    /// Whether the operator has ended the run at a prompt, so that there is no cause to fix.
+    /// Whether the run has ended at a prompt, so that there is no cause to fix.
     pub fn is_declined(&self) -> bool {
         matches!(
             self,
             RunEnd::Refused { reason } | RunEnd::Failed { reason } | RunEnd::RolledBack { reason, .. }
-                if matches!(reason, StopReason::Declined { .. })
+                if matches!(reason, StopReason::Declined { .. } | StopReason::NewCa { .. })
         )
     }
 
@@ -261,8 +261,11 @@ impl RunEnd {
     pub const fn exit_code(&self) -> u8 {
         match self {
             RunEnd::Done { .. } => 0,
+            RunEnd::Failed {
+                reason: StopReason::NewCa { .. },
+            }
+            | RunEnd::Refused { .. } => 3,
             RunEnd::Failed { .. } => 2,
-            RunEnd::Refused { .. } => 3,
             RunEnd::Unreachable { .. } => 4,
             RunEnd::RolledBack { .. } => 5,
             RunEnd::Unknown { .. } => 6,

@@ -31,12 +31,15 @@ pub enum StopReason {
     Requested { operator: String },
     /// The operator has said no at a prompt.
     Declined { prompt: String },
+    /// `--yes` can't answer this prompt, because it is about a CA that the run has just created.
+    NewCa { prompt: String },
     /// A guard or a step, which the text describes.
     Failure(String),
 }
 
 const REQUESTED: &str = "requested by ";
 const DECLINED: &str = "the operator didn't confirm: ";
+const NEW_CA: &str = "the CA is new, so `--yes` doesn't answer this: ";
 
 impl StopReason {
     fn from_stored(text: String) -> Self {
@@ -48,6 +51,10 @@ impl StopReason {
             let prompt = prompt.to_owned();
             return Self::Declined { prompt };
         }
+        if let Some(prompt) = text.strip_prefix(NEW_CA) {
+            let prompt = prompt.to_owned();
+            return Self::NewCa { prompt };
+        }
         Self::Failure(text)
     }
 }
@@ -57,6 +64,7 @@ impl fmt::Display for StopReason {
         match self {
             Self::Requested { operator } => write!(f, "{REQUESTED}{operator}"),
             Self::Declined { prompt } => write!(f, "{DECLINED}{prompt}"),
+            Self::NewCa { prompt } => write!(f, "{NEW_CA}{prompt}"),
             Self::Failure(text) => f.write_str(text),
         }
     }

@@ -373,36 +373,10 @@ fn revision_bumps() {
         watchers: watchers.iter().map(|n| host(*n)).collect(),
         bump,
     };
-    let able = three(|v| {
-        for n in 1..=3 {
-            facts(v, n)
-                .tools
-                .iter_mut()
-                .for_each(|t| t.restore_bump = t.can_restore);
-        }
-    });
-    expect(&guard(&[1], 5), &able, "holds", "3 of 3 can bump revisions");
-    let one_old = {
-        let mut view = able.clone();
-        facts(&mut view, 2)
-            .tools
-            .iter_mut()
-            .for_each(|t| t.restore_bump = false);
-        view
-    };
-    expect(
-        &guard(&[1], 5),
-        &one_old,
-        "violated",
-        "of `etcd2` can't bump revisions",
-    );
-    expect(&guard(&[], 5), &one_old, "holds", "no API servers");
-    expect(&guard(&[1], 0), &able, "violated", "`bump` is 0");
-    let none = three(|v| facts(v, 3).tools.clear());
-    expect(&guard(&[1], 5), &none, "violated", "`etcd3` has no tool");
-    let mut lost = able;
-    cut_off(&mut lost, 2);
-    expect(&guard(&[1], 5), &lost, "unknown", "unreachable");
+    let view = three(|_| {});
+    expect(&guard(&[1], 5), &view, "holds", "at least 5 revisions");
+    expect(&guard(&[], 0), &view, "holds", "no API servers");
+    expect(&guard(&[1], 0), &view, "violated", "`bump` is 0");
 }
 
 /// There must be space for a second database file and a new WAL file.

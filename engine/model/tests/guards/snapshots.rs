@@ -69,6 +69,7 @@ fn inventory_machines_and_cluster_id_decide_whose_a_snapshot_is() {
         let mut view = cluster(state);
         let own = machine_fingerprint(facts(&mut view, 2), &spec(2));
         snapshot(&mut view).source = Some(SnapshotSource {
+            cluster: String::new(),
             cas: Vec::new(),
             secrets: None,
             cluster_id: id.into(),
@@ -96,6 +97,26 @@ fn inventory_machines_and_cluster_id_decide_whose_a_snapshot_is() {
             _ => expect(&guard, &view, "holds", ""),
         }
     }
+}
+
+#[test]
+fn a_name_tells_the_clusters_of_one_inventory_apart() {
+    let owner = |name: &str| {
+        let mut view = cluster("deployed");
+        snapshot(&mut view).source = Some(SnapshotSource {
+            cluster: name.to_owned(),
+            cluster_id: "b0".into(),
+            machines: vec!["elsewhere".into()],
+            is_this_inventory: true,
+            ..SnapshotSource::default()
+        });
+        snapshot_owner(&view.snapshots["s.db"], &view)
+    };
+    assert!(matches!(owner("staging"), SnapshotOwner::OtherCluster(_)));
+    assert!(matches!(
+        owner(&spec(1).cluster),
+        SnapshotOwner::Uncertain(_)
+    ));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use runbook_diagnosis::advice::Obstacle;
 use runbook_model::advice::Offer;
 use runbook_model::installation::missing::hosts_to_leave_out;
 use runbook_model::view::View;
-use runbook_plan::PlanError;
+use runbook_plan::{PlanError, PlanErrorKind};
 
 use super::planning::Inputs;
 use crate::context::{Failure, summary_of};
@@ -19,6 +19,7 @@ pub(super) fn from_error(error: &PlanError, has_view: bool) -> Obstacle {
         guard: None,
         may_be_fault: has_view && error.kind().may_be_fault(),
         has_help: error.help().is_some(),
+        is_question: matches!(error.kind(), PlanErrorKind::AlreadyRestored { .. }),
         offers: error.offer().cloned().into_iter().collect(),
     }
 }

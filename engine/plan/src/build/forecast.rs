@@ -11,7 +11,7 @@ use runbook_model::action::Action;
 use runbook_model::data::{Kept, Stake};
 use runbook_model::forecast::RestoredBackup;
 use runbook_model::guard::{Guard, PlannedVerdict, Verdict, evaluate, stranded_api_servers};
-use runbook_model::host::Install;
+use runbook_model::host::{HostName, Install};
 use runbook_model::installation::Runtime;
 use runbook_model::leases::LeaseRemoval;
 use runbook_model::plan::{HostWork, Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
@@ -92,7 +92,8 @@ fn present_versions(plan: &Plan, view: &View) -> BTreeSet<String> {
         .collect()
 }
 
-fn announce_stranded_api_servers(plan: &mut Plan, view: &View) {
+/// The hosts whose member the run removes, and doesn't add again.
+pub(super) fn leaving_hosts(plan: &Plan) -> Vec<&HostName> {
     let leaves = |name: &String| {
         plan.actions()
             .any(|planned| planned.action.removed_member() == Some(name))
@@ -100,13 +101,15 @@ fn announce_stranded_api_servers(plan: &mut Plan, view: &View) {
                 .actions()
                 .all(|planned| planned.action.added_member() != Some(name))
     };
-    let leaving: Vec<_> = plan
-        .members
+    plan.members
         .values()
         .filter(|spec| leaves(&spec.name))
         .map(|spec| &spec.host)
-        .collect();
-    let mut stranded = stranded_api_servers(&leaving, view);
+        .collect()
+}
+
+fn announce_stranded_api_servers(plan: &mut Plan, view: &View) {
+    let mut stranded = stranded_api_servers(&leaving_hosts(plan), view);
     // A run that restarts an API server has given it other endpoints, or has stopped it on purpose.
     for work in plan.steps().flat_map(|step| &step.work) {
         let mut services = work

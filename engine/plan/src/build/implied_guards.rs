@@ -195,9 +195,7 @@ fn drop_repeated_refusals(requires: &mut Vec<PlannedGuard>) {
         planned.refuses()
             && matches!(
                 planned.guard,
-                Guard::SnapshotFits { .. }
-                    | Guard::RevisionBumps { .. }
-                    | Guard::ToolsPresent { .. }
+                Guard::SnapshotFits { .. } | Guard::ToolsPresent { .. }
             )
     };
     let is_final =
@@ -223,7 +221,8 @@ pub(crate) fn implied_guard(
     place: runbook_model::plan::Place,
     overrides: &BTreeMap<String, String>,
 ) -> PlannedGuard {
-    let override_name = match guard {
+    let override_name = match &guard {
+        Guard::Harmless { harm } => Some(harm.override_name()),
         Guard::ForeignFilesKept { .. } => Some(REPLACE_FILES_OVERRIDE),
         Guard::SnapshotHashed { .. } => Some(WITHOUT_HASH_OVERRIDE),
         Guard::SnapshotOwned { .. } => Some(OTHER_CLUSTER),
@@ -244,6 +243,7 @@ pub(crate) fn implied_guard(
                 tools.join(", ")
             )
         }
+        Guard::Harmless { harm } => harm.guard_name().to_owned(),
         Guard::Reachable { hosts } => format!("reachable({})", join_names(hosts)),
         Guard::ForeignFilesKept { files } => {
             let hosts: BTreeSet<_> = files.iter().map(|file| file.host.clone()).collect();

@@ -34,12 +34,7 @@ impl PlanBuilder<'_> {
 }
 
 pub(super) fn is_about_programs(planned: &PlannedGuard) -> bool {
-    planned.demands(|guard| {
-        matches!(
-            guard,
-            Guard::SnapshotFits { .. } | Guard::RevisionBumps { .. }
-        )
-    })
+    planned.demands(|guard| matches!(guard, Guard::SnapshotFits { .. }))
 }
 
 const fn installs(action: &Action) -> bool {

@@ -1,4 +1,5 @@
-//! `--limit` can keep a step from adding or removing a member. That must not leave half a replacement.
+//! `--limit` chooses hosts. It must not drop work on the cluster as a whole, or leave half a replacement:
+//! the run would succeed without having done what it was asked for.
 
 use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::Step;
@@ -10,6 +11,37 @@ use super::PlanBuilder;
 use crate::error::{PlanResult, refuse};
 use crate::eval::eval_hosts;
 use crate::targets::join_names;
+
+/// Whether one host does this work for the whole cluster, so that any host within the limit can.
+pub(super) const fn is_for_cluster(verb: Verb) -> bool {
+    matches!(
+        verb,
+        Verb::SaveSnapshot
+            | Verb::RestoreKeys
+            | Verb::DeleteKeys
+            | Verb::PutKey
+            | Verb::Compact
+            | Verb::EtcdRole
+            | Verb::EtcdUser
+            | Verb::Auth
+    )
+}
+
+/// For a step that would run, but whose `hosts` are all outside the limit.
+pub(super) fn refuse_dropped_work(step: &Step, hosts: &[HostName]) -> PlanResult<()> {
+    let Some(call) = step.calls.iter().find(|call| is_for_cluster(call.verb)) else {
+        return Ok(());
+    };
+    let names = join_names(hosts);
+    refuse(
+        format!(
+            "`--limit` leaves out {names}, so the run would skip `{}`",
+            call.verb.as_str()
+        ),
+        format!("omit `--limit`, or add {names} to it"),
+    )
+    .map_err(|problem| problem.at(call.span))
+}
 
 impl PlanBuilder<'_> {
     /// `hosts` are all of the step's hosts, also those outside the limit.
@@ -27,10 +59,14 @@ impl PlanBuilder<'_> {
         for call in &step.calls {
             let checked = match (call.verb, call.arguments.get("of")) {
                 (Verb::AddMember, _) => self.keep_from_joining(excluded.clone()),
-                (Verb::RemoveMember, None) => self.keep_from_leaving(excluded.clone(), &excluded),
+                (Verb::RemoveMember, None) => {
+                    // Shipped runbooks only remove the members that the operator has named.
+                    let is_wanted = excluded == hosts || self.is_shipped(call.span);
+                    self.keep_from_leaving(excluded.clone(), &excluded, is_wanted)
+                }
                 (Verb::RemoveMember, Some(leaving)) if excluded == hosts => {
                     let leaving = eval_hosts(&self.scope(&self.prediction.view), leaving)?;
-                    self.keep_from_leaving(leaving, &excluded)
+                    self.keep_from_leaving(leaving, &excluded, true)
                 }
                 _ => Ok(()),
             };
@@ -57,11 +93,13 @@ impl PlanBuilder<'_> {
         Ok(())
     }
 
-    /// `excluded` are the hosts that would have done the removal.
+    /// `excluded` are the hosts that would have done the removal. Unless it `is_wanted`, the limit
+    /// may be the operator's way to remove only some members.
     fn keep_from_leaving(
         &mut self,
         mut hosts: Vec<HostName>,
         excluded: &[HostName],
+        is_wanted: bool,
     ) -> PlanResult<()> {
         hosts.retain(|host| listed_member(host, &self.prediction.view).is_some());
         if hosts.is_empty() {
@@ -78,6 +116,9 @@ impl PlanBuilder<'_> {
                 format!("{why}, although it moves that member's data away"),
                 "omit `--limit`, or add the members that stay to it",
             );
+        }
+        if is_wanted {
+            return refuse(why, format!("omit `--limit`, or add {excluded} to it"));
         }
         self.warn(why);
         Ok(())

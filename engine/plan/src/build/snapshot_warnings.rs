@@ -97,9 +97,8 @@ pub(super) fn of_run(
     afterwards: &View,
 ) -> Vec<String> {
     let checked = prepared.request.checked;
-    let restores = checked.restores_data();
     let mut out = Vec::new();
-    if restores {
+    if checked.restores_data() {
         let valid = view.snapshots.values().filter(|f| f.refused.is_empty());
         out.extend(valid.flat_map(|found| source_warnings(found, view)));
         out.extend(other_ca_warning(view, afterwards));
@@ -118,10 +117,8 @@ pub(super) fn of_run(
     } else if walk::saved_snapshots(checked).next().is_some() {
         out.extend(unlisted_data(&prepared.members, view));
         out.extend(different_data(view));
-    } else {
-        return out;
+        out.extend(v2_warning(&prepared.members, view));
     }
-    out.extend(v2_warning(&prepared.members, view, restores));
     out
 }
 
@@ -227,7 +224,7 @@ fn unlisted_data(members: &[MemberSpec], view: &View) -> Option<String> {
 }
 
 /// Up to etcd 3.5, clients can write to a second store, which is in no snapshot.
-fn v2_warning(members: &[MemberSpec], view: &View, restores: bool) -> Option<String> {
+fn v2_warning(members: &[MemberSpec], view: &View) -> Option<String> {
     let has_keys = |spec: &MemberSpec| {
         view.facts(&spec.host)
             .is_some_and(|facts| facts.has_v2_keys == Some(true))
@@ -239,14 +236,12 @@ fn v2_warning(members: &[MemberSpec], view: &View, restores: bool) -> Option<Str
             names(members, |spec| serves_v2(spec, view))?
         ),
     };
-    let effect = match restores {
-        true => "the restored cluster has none, and they stay only in the old data directories",
-        false => "to keep them, export them through the v2 API, which needs `enable-v2`",
-    };
-    Some(format!("{found}, but no snapshot holds v2 keys: {effect}"))
+    Some(format!(
+        "{found}, but no snapshot holds v2 keys: to keep them, export them through the v2 API, which needs `enable-v2`"
+    ))
 }
 
-fn serves_v2(spec: &MemberSpec, view: &View) -> bool {
+pub(super) fn serves_v2(spec: &MemberSpec, view: &View) -> bool {
     let running = view.member_process(&spec.host).map(|p| p.settings.clone());
     let next = view
         .facts(&spec.host)

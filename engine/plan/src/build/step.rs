@@ -20,6 +20,7 @@ use runbook_model::step_role::StepRole;
 use runbook_model::view::View;
 
 use super::implied_guards::implied_guard;
+use super::limited_members::{is_for_cluster, refuse_dropped_work};
 use super::{PlanBuilder, first_failure};
 use crate::error::{PlanErrorKind, PlanResult, SpannedError, to_place};
 use crate::eval::{EvalScope, eval_hosts};
@@ -36,15 +37,15 @@ pub(super) const DEFAULT_TIMEOUT_MS: u64 = 300_000;
 /// Default pause between attempts, in milliseconds.
 const DEFAULT_RETRY_PAUSE_MS: u64 = 1_000;
 
+const NO_HOST: &str = "there is no host to work on";
+
 impl<'a> PlanBuilder<'a> {
     /// Plans a step, and applies it to the prediction.
     pub(super) fn plan_step(&mut self, step: &Step) -> PlanResult<PlanStep> {
         self.step_count += 1;
         let step = &*with_numbers(&self.scope(self.observed), step)?;
-        let uses = |verb| step.calls.iter().any(|call| call.verb == verb);
-        // A limit must skip neither a backup that later steps need, nor a restore of keys.
         let scope = EvalScope {
-            is_best_limited: uses(Verb::SaveSnapshot) || uses(Verb::RestoreKeys),
+            is_best_limited: step.calls.iter().any(|call| is_for_cluster(call.verb)),
             ..self.scope(&self.prediction.view)
         };
         let mut hosts = eval_hosts(&scope, &step.on)?;
@@ -56,6 +57,7 @@ impl<'a> PlanBuilder<'a> {
         self.check_limit_on_members(step, &hosts)?;
         let is_outside_limit =
             !hosts.is_empty() && !hosts.iter().any(|host| self.prepared.is_allowed(host));
+        let unlimited = hosts.clone();
         hosts.retain(|host| self.prepared.is_allowed(host));
         let (left_out, why) = self.leave_out_hosts(step, &mut hosts)?;
         let before = self.members_before();
@@ -69,14 +71,12 @@ impl<'a> PlanBuilder<'a> {
             guard.guard.skip_programs_on(&left_out);
         }
         if is_outside_limit {
+            // Any other reason is a `when` that doesn't hold.
+            if planned.skipped == Some(SkipReason::NotNeeded(NO_HOST.to_owned())) {
+                refuse_dropped_work(step, &unlimited)?;
+            }
             let why = "`--limit` leaves out its hosts".to_owned();
             planned.skipped = Some(SkipReason::NotNeeded(why));
-            if uses(Verb::SaveSnapshot) {
-                self.warn(format!(
-                    "`--limit` leaves out the step `{}`, so it saves no backup",
-                    planned.title
-                ));
-            }
         } else if !left_out.is_empty() && hosts.is_empty() {
             planned.skipped = Some(SkipReason::NotNeeded(why));
         } else if !left_out.is_empty() && planned.skipped.is_none() {
@@ -124,7 +124,7 @@ impl<'a> PlanBuilder<'a> {
         let is_unknown = |g: &&PlannedGuard| matches!(*g.verdict, Verdict::Unknown { .. });
         let undecided = when.iter().filter(is_unknown).cloned();
         self.undecided.extend(undecided);
-        let without_hosts = hosts.is_empty().then_some("there is no host to work on");
+        let without_hosts = hosts.is_empty().then_some(NO_HOST);
         let skipped = first_failure(&when).or(without_hosts.map(str::to_owned));
         let (retries, retry_pause_ms) = step.retry.unwrap_or((0, DEFAULT_RETRY_PAUSE_MS));
         let mut planned = PlanStep {
@@ -438,6 +438,12 @@ impl<'a> PlanBuilder<'a> {
             self.check_paths(step, turn.host, &action.action, turn.changed)
                 .map_err(|problem| problem.at(call.span))?;
             self.predict_room(turn.host, call.verb, action);
+            if let Action::Upload { dest, .. } = &action.action
+                && dest.contains(self.prepared.request.run)
+            {
+                let uploads = self.uploads.entry(turn.host.clone()).or_default();
+                uploads.push(dest.clone());
+            }
             let is_shell = matches!(action.action, Action::Shell { .. });
             self.is_opaque |= is_shell && !changes_nothing(&action.change);
             self.has_own_program |= call.verb == Verb::Shell && !changes_nothing(&action.change);
@@ -538,6 +544,7 @@ impl<'a> PlanBuilder<'a> {
             follows_uninstall: self.calls.uninstalled.contains(host),
             may_be_blank: self.reinstalls.may_be_blank(host),
             named_here: &self.named_here,
+            uploads: self.uploads.get(host).map_or(&[], Vec::as_slice),
             restarts: restarts_after(step, call),
             timeout_ms: self.timeout_ms(step)?,
             script: script.as_ref(),

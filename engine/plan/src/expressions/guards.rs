@@ -474,7 +474,12 @@ pub(crate) const REPLACE_FILES_OVERRIDE: &str = "replace-files";
 pub const WITHOUT_HASH_OVERRIDE: &str = "without-hash";
 
 /// Overrides of every runbook that restores data.
-pub(crate) const RESTORE_OVERRIDES: [&str; 3] = [OTHER_CLUSTER, CORRUPT_SNAPSHOT, WITHOUT_LOGIN];
+pub(crate) const RESTORE_OVERRIDES: [&str; 4] = [
+    OTHER_CLUSTER,
+    CORRUPT_SNAPSHOT,
+    WITHOUT_LOGIN,
+    runbook_model::guard::WITHOUT_BUMP,
+];
 pub(crate) const OTHER_CLUSTER: &str = "other-cluster";
 pub(crate) const CORRUPT_SNAPSHOT: &str = "corrupt-snapshot";
 pub(crate) const WITHOUT_LOGIN: &str = "without-login";

@@ -185,6 +185,8 @@ impl PreparedRequest<'_> {
             files: self.request.files,
             now: self.request.now,
             replaces_files: self.request.overrides.contains_key(REPLACE_FILES_OVERRIDE),
+            accepts_no_bump: (self.request.overrides)
+                .contains_key(runbook_model::guard::WITHOUT_BUMP),
             accepts_other_cluster: self.request.overrides.contains_key(guards::OTHER_CLUSTER),
         }
     }

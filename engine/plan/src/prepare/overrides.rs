@@ -6,6 +6,7 @@ use runbook_dsl::catalogue::{GuardName, Verb};
 use runbook_dsl::checked::{CheckedRunbook, GuardUse};
 use runbook_dsl::expr::Expr;
 use runbook_model::data::DISCARD_DATA;
+use runbook_model::guard::BRIEF_OUTAGE;
 use runbook_model::host::ATTESTED_DEAD;
 use runbook_model::program::LOSE_QUORUM;
 use runbook_model::step_role::WITHOUT_HOOKS;
@@ -75,7 +76,10 @@ fn accepted_names(runbook: &CheckedRunbook) -> BTreeSet<String> {
     if walk::saved_snapshots(runbook).next().is_some() {
         known.insert(guards::SEVERAL_CLUSTERS_OVERRIDE.to_owned());
     }
-    if data_needs::may_lose_data(runbook) {
+    if walk::uses(runbook, Verb::RemoveMember) {
+        known.insert(BRIEF_OUTAGE.to_owned());
+    }
+    if data_needs::may_lose_data(runbook) || walk::uses(runbook, Verb::Configure) {
         known.insert(DISCARD_DATA.to_owned());
     }
     let later = runbook.then().iter();

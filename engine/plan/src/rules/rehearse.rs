@@ -251,6 +251,7 @@ impl RehearsalBuilder<'_> {
                     Guard::SnapshotUncorrupted { .. }
                         | Guard::SnapshotWithinQuota { .. }
                         | Guard::SnapshotGrantsAccess { .. }
+                        | Guard::Harmless { .. }
                 )
         });
         out.extend(refusals.map(|g| format!("a real run is refused: {}", g.verdict.headline())));

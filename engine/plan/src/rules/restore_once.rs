@@ -34,15 +34,28 @@ pub(crate) fn connect(plan: &mut Plan) {
             .iter()
             .any(|planned| program_names(&planned.action, &plan.run));
         while let Some(last) = actions.pop() {
-            let Action::RestoreDataDir { snapshot, .. } = &last.action else {
+            let Action::RestoreDataDir {
+                snapshot,
+                bump,
+                is_bumped_by_upload,
+                ..
+            } = &last.action
+            else {
                 continue;
             };
             for earlier in &mut actions {
                 if let Action::Upload {
-                    dest, defragment, ..
+                    dest,
+                    defragment,
+                    bump: of_upload,
+                    ..
                 } = &mut earlier.action
+                    && dest == snapshot
                 {
-                    *defragment |= may_defragment && dest == snapshot && dest.contains(&plan.run);
+                    *defragment |= may_defragment && dest.contains(&plan.run);
+                    if *is_bumped_by_upload {
+                        *of_upload = *bump;
+                    }
                 }
             }
             keep_trial(&mut actions, &mut last.action);

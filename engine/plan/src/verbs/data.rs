@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use runbook_model::action::Action;
 use runbook_model::action::aside_within;
 use runbook_model::facts::{DataDirOrigin, HostFacts, ProbeRequest, V2Query};
-use runbook_model::guard::Guard;
+use runbook_model::guard::{Guard, Harm};
 use runbook_model::host::MemberSpec;
 use runbook_model::installation::missing::setup_task;
 use runbook_model::plan::Change;
+use runbook_model::sight::{Sight, has_data};
 use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::units;
 use runbook_model::view::SnapshotFacts;
@@ -222,7 +223,9 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let from = found.and_then(|(path, _)| context.view.uploaded_snapshot(path, removal(path)));
     let from = from.as_ref();
     let requested_bump = call.int("bump").filter(|bump| *bump > 0);
-    let bump = requested_bump.filter(|_| tool.restore_bump);
+    // `without-bump` is the way around an upload whose bump fails.
+    let upload_can_bump = context.uploads.contains(&snapshot) && !call.run.accepts_no_bump;
+    let bump = requested_bump.filter(|_| tool.restore_bump || upload_can_bump);
     let revisions = Revisions::new(context.observed, &spec.host, from);
     let bump = bump.map(|bump| revisions.bump(bump));
     let run = call.run;
@@ -258,36 +261,44 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
             skip_hash_check: from.is_some_and(|s| !s.has_hash),
             origin,
             trial: None,
+            is_bumped_by_upload: bump.is_some() && !tool.restore_bump,
         },
     }]);
     if let Some((path, _)) = found.filter(|(_, found)| !found.has_hash) {
         let path = path.clone();
         work.requires.push(Guard::SnapshotHashed { path });
     }
-    // A file that the operator names may be of any cluster. A saved plan names its backup as a file,
-    // and has to come out with the same overridden guard.
-    let is_checked = |path: &str| {
-        run.files
-            .is_chosen_backup(SnapshotName::from(path).original())
-            || run.accepts_other_cluster
-    };
-    if let Some((path, _)) = found.filter(|(path, _)| is_checked(path)) {
-        let (members, path) = (context.member_hosts(), path.clone());
-        work.requires
-            .extend(context.failing([Guard::SnapshotOwned { members, path }]));
+    if let Some((path, _)) = found {
+        let foreign = context.failing([Guard::SnapshotOwned {
+            members: context.member_hosts(),
+            path: path.clone(),
+        }]);
+        if !foreign.is_empty() && must_be_own(context, path) {
+            work.requires.extend(foreign);
+        }
     }
     if requested_bump.is_some() && bump.is_none() {
-        // The revision of a snapshot that the run saves isn't known yet.
-        let revision = from.map_or_else(|| "the snapshot's".to_owned(), |_| revision.to_string());
-        work.notes.push(format!(
-            "{} {} can't bump revisions: clients and API servers that watched later revisions than {revision} get no error and no events \
-             until they list again; restart them, or install etcdutl 3.5.10 or later (3.4.27 or later for 3.4)",
-            tool.path, tool.version
-        ));
+        let tool = format!("{} {}", tool.path, tool.version);
+        let harm = Harm::NoBump { tool };
+        work.requires.push(Guard::Harmless { harm });
     } else if bump.is_none() {
         work.notes.extend(revisions.fall());
     }
     Ok(work)
+}
+
+/// A file that the operator names may be of any cluster, if there is no data that it could displace.
+fn must_be_own(context: &VerbContext<'_>, path: &str) -> bool {
+    let (run, view) = (context.call.run, context.observed);
+    let is_empty = || {
+        view.cluster.serving().next().is_none()
+            && (view.specs.keys()).all(|host| has_data(view, host) == Sight::No)
+            && run.files.latest_backup() == Ok(None)
+    };
+    // A saved plan names its backup as a file, and has to come out with the same overridden guard.
+    run.accepts_other_cluster
+        || (run.files).is_chosen_backup(SnapshotName::from(path).original())
+        || !is_empty()
 }
 
 /// Refuses a host whose installation is incomplete, unless an earlier step has written a unit.

@@ -470,12 +470,7 @@ fn change(fates: &BTreeMap<Fate, Vec<&KeyName>>) -> Change {
 }
 
 fn source_guards(context: &VerbContext<'_>, query: &KeyQuery) -> Vec<Guard> {
-    let files = context.call.run.files;
-    let chosen = query
-        .snapshot
-        .iter()
-        .filter(|path| files.is_chosen_backup(path) || context.call.run.accepts_other_cluster);
-    let owned = chosen.map(|path| Guard::SnapshotOwned {
+    let owned = query.snapshot.iter().map(|path| Guard::SnapshotOwned {
         members: context.member_hosts(),
         path: path.clone(),
     });

@@ -159,6 +159,8 @@ pub(crate) struct RunContext<'a> {
     pub(crate) replaces_files: bool,
     /// Whether the operator allows it to restore a backup of another cluster.
     pub(crate) accepts_other_cluster: bool,
+    /// Whether the operator allows a restore to lower the revision.
+    pub(crate) accepts_no_bump: bool,
 }
 
 /// A verb with its arguments on a host, before the host is observed.
@@ -211,6 +213,8 @@ pub(crate) struct VerbContext<'a> {
     pub(crate) may_be_blank: bool,
     /// The paths that earlier programs on this machine create or mention.
     pub(crate) named_here: &'a [String],
+    /// The files that the run has uploaded to this host by now, and that only this run uses.
+    pub(crate) uploads: &'a [String],
     /// Whether a later verb of the step restarts the member, or the service that this verb names.
     pub(crate) restarts: bool,
     /// The time limit of the step.

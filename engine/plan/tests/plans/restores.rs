@@ -1,8 +1,9 @@
 //! Restores of snapshots with an unusual content or history.
 
-use runbook_model::action::Action;
+use runbook_model::action::{Action, RestoredMember};
 use runbook_model::facts::{DataDirOrigin, HostFacts};
 use runbook_model::plan::Plan;
+use runbook_model::snapshot::SnapshotSource;
 use runbook_model::view::{Needs, SnapshotFacts, View};
 
 use crate::other_tools::{installed_by, kubeadm};
@@ -76,16 +77,63 @@ fn a_second_restore_skips_past_the_revisions_of_the_first() {
 
 #[test]
 fn without_a_bump_the_cluster_continues_at_its_compacted_revision() {
-    let plan = restore(|view| {
-        snapshot(view).compacted_end = Some(950);
-        let tools = view
-            .hosts
-            .values_mut()
-            .flatten()
-            .flat_map(|facts| &mut facts.tools);
-        tools.for_each(|tool| tool.restore_bump = false);
+    let arguments = [("snapshot", "/backup.db"), ("bump", "0")];
+    let plan = plan("restore", &arguments, |needs| {
+        let mut view = view::failed(needs);
+        snapshot(&mut view).compacted_end = Some(950);
+        view
     });
     assert_eq!(revisions(&plan), [(None, 950); 3]);
+}
+
+#[test]
+fn the_upload_bumps_the_revision_for_a_tool_that_cannot() {
+    let plan = restore(|view| {
+        let tools = &mut first_member(view).tools;
+        tools.iter_mut().for_each(|tool| tool.restore_bump = false);
+    });
+    assert_eq!(revisions(&plan), [(Some(1_000_000_000), 1_000_000_900); 3]);
+
+    let actions = || plan.actions().map(|planned| &planned.action);
+    let of_uploads = actions().filter_map(|action| match action {
+        Action::Upload { source, bump, .. } if source.as_str() == "/backup.db" => Some(*bump),
+        _ => None,
+    });
+    let of_tools = actions().filter_map(|action| Some(RestoredMember::of(action)?.bump));
+    let billion = Some(1_000_000_000);
+    assert_eq!(of_uploads.collect::<Vec<_>>(), [billion, None, None]);
+    assert_eq!(of_tools.collect::<Vec<_>>(), [None, billion, billion]);
+}
+
+#[test]
+fn a_restore_that_drops_v2_keys_is_refused() {
+    for (has_keys, refused) in [(true, &["v2-keys-kept"][..]), (false, &[])] {
+        let plan = restore(|view| first_member(view).has_v2_keys = Some(has_keys));
+        assert_eq!(refusals(&plan), refused);
+    }
+}
+
+#[test]
+fn a_restore_that_leaves_the_inventorys_login_unused_is_refused() {
+    let plan = restore(|view| {
+        view.stored.clear();
+        for spec in view.specs.values_mut() {
+            spec.username = Some("root".to_owned());
+        }
+    });
+    assert_eq!(refusals(&plan), ["authentication-kept"]);
+}
+
+#[test]
+fn a_file_of_another_cluster_does_not_replace_data() {
+    let plan = restore(|view| {
+        snapshot(view).source = Some(SnapshotSource {
+            machines: vec!["elsewhere".to_owned()],
+            inventory: Some("/ops/staging.inv".to_owned()),
+            ..SnapshotSource::default()
+        });
+    });
+    assert_eq!(refusals(&plan), ["snapshot-owned(/backup.db)"]);
 }
 
 #[test]

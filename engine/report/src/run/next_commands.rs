@@ -39,6 +39,18 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
     let hint = hint_about_root(plan);
     let without_hosts = || without_dead_hosts(tracker, plan, flags);
     match end {
+        RunEnd::Failed {
+            reason: StopReason::NewCa { .. },
+        } => {
+            let mut steps = resume(Some(
+                "give the new `ca.crt` in `pki_dir` to every other client",
+            ));
+            steps.next = Some(Suggestion::new(
+                command(RESUME).flag("--yes"),
+                "continues to the end, and drops the old CA; without `--yes`, it asks first",
+            ));
+            steps
+        }
         RunEnd::Failed { .. } if end.is_declined() => resume(None),
         _ if end.is_declined() => NextSteps::default(),
         // The reason of a refusal says what to do.

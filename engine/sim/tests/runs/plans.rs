@@ -289,6 +289,7 @@ pub fn run_setup() -> RunSetup {
         plan_digest: None,
         connections: None,
         ask_step: None,
+        pause_at: None,
         ask_to_continue: None,
         overrides: [].into(),
     };

@@ -79,6 +79,7 @@ fn upload_snapshot(specs: &Specs, sha256: &str) -> PlanStep {
             without_leases_s: None,
             lease_evidence: None,
             defragment: false,
+            bump: None,
         };
         let undo = Action::RemoveUpload {
             path: UPLOADED.to_owned(),
@@ -157,6 +158,7 @@ fn restore_data_dir(spec: &MemberSpec, initial: &str, sha256: &str) -> Action {
     let token = format!("prod-{RUN}");
     Action::RestoreDataDir {
         trial: None,
+        is_bumped_by_upload: false,
         tool: "/usr/bin/etcdutl".to_owned(),
         snapshot: UPLOADED.to_owned(),
         data_dir: spec.data_dir.clone(),

@@ -51,6 +51,7 @@ fn origin(run: &str) -> DataDirOrigin {
 fn restore(lab: &Lab, dir: &str, run: &str) -> Action {
     Action::RestoreDataDir {
         trial: None,
+        is_bumped_by_upload: false,
         tool: tool("etcdctl"),
         snapshot: lab.path("snapshot.db"),
         data_dir: dir.into(),

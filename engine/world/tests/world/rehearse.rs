@@ -79,6 +79,7 @@ impl MemberCopy {
             self.action(Rehearsal::Prepare { user: whoami() }),
             Action::RestoreDataDir {
                 trial: None,
+                is_bumped_by_upload: false,
                 tool: self.restore_tool(),
                 snapshot: self.lab.path("snapshot.db"),
                 data_dir: format!("{}/data", self.dir("r1")),

@@ -342,6 +342,7 @@ async fn resumes_an_interrupted_upload() {
         without_leases_s: None,
         lease_evidence: None,
         defragment: false,
+        bump: None,
     };
     let before = proxy.bytes_passed();
     assert_eq!(

@@ -189,7 +189,14 @@ pub fn run(args: &ExecArgs, context: &Context) -> CommandResult {
 }
 
 fn run_runbook(args: &ExecArgs, request: &RunbookRequest, context: &Context) -> CommandResult {
-    let last = run_sequence(request, args.start_options(), context)?;
+    let mut last = run_sequence(request, args.start_options(), context)?;
+    if !args.yes
+        && !last.is_later
+        && let Err(failure) = &last.result
+        && let Some(accepted) = super::refusal::ask_to_accept(failure, &last.request)
+    {
+        last = run_sequence(&accepted, args.start_options(), context)?;
+    }
 
     // Advice repeats the command of the run that was refused.
     let mut args = args.clone();

@@ -3,6 +3,7 @@
 
 use runbook_model::effects;
 use runbook_model::facts::ProbeRequest;
+use runbook_model::guard::{Guard, Harm};
 use runbook_model::host::MemberSpec;
 use runbook_model::installation::next_settings;
 use runbook_model::plan::Change;
@@ -113,8 +114,8 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             "{manifest} isn't changed: the kubelet would restart etcd at once"
         )));
     }
-    if state == "new" {
-        work.notes.extend(earlier_backups(context));
+    if state == "new" && has_no_data(context, spec) {
+        work.requires.extend(earlier_backups(context));
     }
     if let Some(former) = spec.former_addresses.first() {
         work.notes.push(format!(
@@ -145,12 +146,16 @@ fn only_lists_members(context: &VerbContext<'_>, spec: &MemberSpec, work: &Work)
             .all(|flag| flag.starts_with("initial-cluster"))
 }
 
-/// Whoever deploys after a disaster probably wants the data back.
-fn earlier_backups(context: &VerbContext<'_>) -> Option<String> {
-    match context.call.run.files.latest_backup() {
-        Ok(latest) => latest.map(|backup| format!("this creates an empty cluster, but the store has backups of it, the latest {}. To get that data back, run `restore.etcdrb` instead: it sets up blank hosts, too", backup.id)),
-        Err(why) => Some(format!("it is unknown whether the store has backups of this cluster: {why}")),
-    }
+/// Whoever deploys after a disaster probably wants the data back. Clients would write to the empty
+/// cluster, and its backups would replace the old ones.
+fn earlier_backups(context: &VerbContext<'_>) -> Option<Guard> {
+    let harm = match context.call.run.files.latest_backup() {
+        Ok(latest) => Harm::EmptyCluster {
+            latest_backup: latest?.id,
+        },
+        Err(why) => Harm::UnreadBackups { why },
+    };
+    Some(Guard::Harmless { harm })
 }
 
 /// The version that the member will run: the installed one, or that of the other members.

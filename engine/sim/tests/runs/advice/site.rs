@@ -159,6 +159,7 @@ impl Site {
     /// The plan of an `exec`, or what refuses it.
     pub fn plan(&self, command: &Command) -> Result<Plan, Vec<Obstacle>> {
         let obstacle = |error: &PlanError| Obstacle {
+            is_question: false,
             reason: error.to_string(),
             guard: None,
             may_be_fault: error.kind().may_be_fault(),

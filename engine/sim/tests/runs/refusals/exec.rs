@@ -167,6 +167,7 @@ pub fn run_options() -> RunOptions {
         plan_digest: None,
         connections: None,
         ask_step: None,
+        pause_at: None,
         overrides: [].into(),
     }
 }

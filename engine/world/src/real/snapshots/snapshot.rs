@@ -245,6 +245,7 @@ pub(crate) fn source(manifest: Manifest, settings: &WorldSettings) -> SnapshotSo
         is_this_inventory: manifest.is_of_inventory(settings.inventory.as_deref()),
         secrets: super::secrets::describe(&manifest, &settings.backup_keys),
         cas: manifest.cas,
+        cluster: manifest.cluster,
         cluster_id: manifest.cluster_id,
         machines: manifest.machines,
         inventory: manifest.inventory,

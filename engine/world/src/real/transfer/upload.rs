@@ -121,6 +121,7 @@ impl OrderExecutor<'_> {
                 sha256,
                 size,
                 defragment,
+                bump,
                 ..
             } = action
             else {
@@ -133,7 +134,8 @@ impl OrderExecutor<'_> {
                 .lease_removal()
                 .map(|(_, removal)| removal)
                 .unwrap_or_default();
-            let is_restored = *defragment || !removal.is_empty();
+            let bump = *bump;
+            let is_restored = *defragment || bump.is_some() || !removal.is_empty();
             let progress = self.progress.clone();
             let open = move || {
                 let (snapshots, keys) = (&state.snapshots, &state.settings.backup_keys);
@@ -147,9 +149,12 @@ impl OrderExecutor<'_> {
                     return Ok(opened.with_trailing_hash(known.as_ref()));
                 }
                 let warn = |text| drop(progress.send(Progress::Warning(text)));
-                let sent = snapshots
-                    .to_restore(&source, sha256.as_deref(), &removal, keys, warn)
-                    .map_err(UploadSourceError::Snapshot)?;
+                let sha256 = sha256.as_deref();
+                let sent = match bump {
+                    Some(amount) => snapshots.bumped(&source, sha256, &removal, amount, keys),
+                    None => snapshots.to_restore(&source, sha256, &removal, keys, warn),
+                };
+                let sent = sent.map_err(UploadSourceError::Snapshot)?;
                 let opened = open_source(
                     index,
                     sent.path().display().to_string(),

@@ -205,6 +205,7 @@ async fn uploads_files_once() {
         without_leases_s: None,
         lease_evidence: None,
         defragment: false,
+        bump: None,
     };
     let actions = || {
         vec![
@@ -275,6 +276,7 @@ async fn removes_an_uploaded_file_and_its_directory() {
         without_leases_s: None,
         lease_evidence: None,
         defragment: false,
+        bump: None,
     };
     assert_eq!(
         lab.apply(order("r1", vec![upload])).await.unwrap(),

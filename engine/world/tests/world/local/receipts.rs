@@ -148,6 +148,7 @@ async fn resumes_an_interrupted_upload() {
         without_leases_s: None,
         lease_evidence: None,
         defragment: false,
+        bump: None,
     };
     let order = order("r1", vec![upload("small"), upload("large")]);
     let (tx, mut seen) = tokio::sync::mpsc::unbounded_channel();

@@ -47,6 +47,7 @@ impl FileLab {
             without_leases_s: None,
             lease_evidence: None,
             defragment: false,
+            bump: None,
         }
     }
 

@@ -1,0 +1,87 @@
+//! A restore that has already happened does nothing. But `restore-over-live` asks to discard what
+//! clients have written, so "nothing to do" would be a wrong answer once they have written again.
+
+use runbook_dsl::catalogue::GuardName;
+use runbook_model::advice::Offer;
+use runbook_model::data::DataCopy;
+use runbook_model::guard::Guard;
+use runbook_model::plan::PlannedGuard;
+use runbook_model::view::View;
+
+use crate::error::{PlanErrorKind, PlanResult, SpannedError};
+use crate::walk;
+
+const RESTORE_OVER_LIVE: &str = "restore-over-live";
+const AGAIN: &str = "again";
+/// `writable` puts a key, and deletes it.
+const TEST_WRITE_REVISIONS: i64 = 2;
+
+impl super::PlanBuilder<'_> {
+    /// `done_when` all hold. `forcing` is the runbook's parameter that would make it run anyway.
+    pub(super) fn refuse_outdated_restore(
+        &self,
+        done_when: &[PlannedGuard],
+        forcing: Option<&str>,
+    ) -> PlanResult<()> {
+        let is_restored = |planned: &PlannedGuard| {
+            planned.demands(|guard| matches!(guard, Guard::RestoredFrom { .. }))
+        };
+        let overrides = self.prepared.request.overrides;
+        if !overrides.contains_key(RESTORE_OVER_LIVE) || !done_when.iter().any(is_restored) {
+            return Ok(());
+        }
+        let tests_writes = walk::has_guard(self.prepared.request.checked, GuardName::Writable);
+        let Some((then, now)) = progress_since_restore(self.start_view(), tests_writes) else {
+            return Ok(());
+        };
+
+        let why = format!(
+            "the cluster was already restored from this snapshot, but has gone from revision {then} to {now} since"
+        );
+        let help = match forcing {
+            Some(name) => format!("to discard the later writes, add `-e {name}=true`"),
+            None => "to discard the later writes, change the runbook's `done when`".to_owned(),
+        };
+        let error = SpannedError::from(PlanErrorKind::AlreadyRestored { why, help });
+        Err(if forcing == Some(AGAIN) {
+            error.offering(Offer::Variable {
+                name: AGAIN,
+                value: "true".to_owned(),
+                effect: "discards the writes since the last restore",
+            })
+        } else {
+            error
+        })
+    }
+}
+
+/// The revisions at the last restore and now. None if only runbook's own test writes lie between them.
+/// `tests_writes` is whether the restore itself makes one.
+fn progress_since_restore(view: &View, tests_writes: bool) -> Option<(i64, i64)> {
+    let receipts = view.restore_receipts().into_iter();
+    let then = receipts.map(|receipt| receipt.revision).max()?;
+    let serving = view.cluster.serving();
+    let now = serving.map(|(_, status)| status.revision).max()?;
+
+    // A later compaction may have erased a deletion.
+    let is_as_restored = |copy: DataCopy<'_>| {
+        let database = &copy.database;
+        database.revision == now
+            && database.compact_revision <= then
+            && copy.pending_writes.is_empty()
+            && database.writes().iter().all(|w| w.revision <= Some(then))
+    };
+    let serving = view.cluster.serving();
+    let mut copies: Vec<_> = serving
+        .filter_map(|(host, _)| view.held_data(host))
+        .collect();
+    copies.retain(|copy| copy.database.last_writes.is_some());
+
+    // A plan can't read the disks of pods, so only the number of revisions tells.
+    let is_unchanged = if copies.is_empty() {
+        tests_writes && now - then == TEST_WRITE_REVISIONS
+    } else {
+        copies.into_iter().any(is_as_restored)
+    };
+    (now > then && !is_unchanged).then_some((then, now))
+}
