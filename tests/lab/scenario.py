@@ -22,6 +22,8 @@ TOP = HERE.parent.parent
 RUNBOOK = os.environ.get("RUNBOOK", str(TOP / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/runbook"))
 PROBES = "runbook/probe"
 DATA = "/var/lib/etcd"
+# What `rotate-ca --yes` asks for when it pauses.
+NEW_CA = "give the new `ca.crt`"
 
 # Cloud clients without credentials must not ask a real metadata address.
 os.environ.update(line.split("=", 1) for line in (TOP / "tests/support/no-metadata.env").read_text().splitlines())
@@ -133,6 +135,8 @@ class Lab:
         plan = self.inside(RUNBOOK, *words, *inv, "--dry-run", stdin=subprocess.DEVNULL) if is_watched else None
         started, began = time.monotonic(), time.time()
         r = self.inside(RUNBOOK, *words, *inv, stdin=subprocess.DEVNULL)
+        if words[0] == "exec":
+            r = self.past_new_ca(r)
         if plan and plan.returncode == 0:
             self.watched_runs.append((words[1], began, time.time(), plan.stdout, r))
         r.took = time.monotonic() - started
@@ -141,6 +145,14 @@ class Lab:
         if words[0] == "status":
             r.all = re.sub(r"\n +", " ", r.all)
         return r
+
+    def past_new_ca(self, r):
+        """Resumes a run that has paused for clients to get a new CA. The lab's clients read it from `pki_dir`."""
+        if r.returncode != 3 or NEW_CA not in r.stdout + r.stderr:
+            return r
+        rest = self.inside(RUNBOOK, "resume", "last", "--yes", "--format", "plain", stdin=subprocess.DEVNULL)
+        rest.stdout, rest.stderr = r.stdout + rest.stdout, r.stderr + rest.stderr
+        return rest
 
     def member(self, n):
         """The name of a member."""

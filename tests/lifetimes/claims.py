@@ -131,9 +131,7 @@ class Claims:
         if not before.view or not after.view or cluster_ids(after.view) <= cluster_ids(before.view) or before.disks.keys() <= after.disks.keys():
             return
         seen, member = max(contents.revision for contents in before.view.values()), next(iter(after.view))
-        # etcd 3.4.23 can't bump revisions, and the plan warns of that.
-        if (member.programs / "etcdutl").exists():
-            self.require(member.endpoint.wakes_watcher(seen, PATIENCE), "a watcher gets neither events nor an error")
+        self.require(member.endpoint.wakes_watcher(seen, PATIENCE), "a watcher gets neither events nor an error")
 
 
 def reports(member: Member, fact: Callable[[Member], bool]) -> bool:

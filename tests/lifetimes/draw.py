@@ -354,7 +354,7 @@ class Production(Generator):
         return f"{self.dice.choice(OPERATORS)} prune-twice"
 
     def neighbor(self) -> str:
-        lines = {"exec backup": 3, "backups prune": 2} if self.has_neighbor else {"exec restore": 2, "exec deploy": 1}
+        lines = {"exec backup": 3, "backups prune": 2} if self.has_neighbor else {"exec restore": 2, "exec deploy --override discard-data": 1}
         self.has_neighbor = True
         return f"neighbor {self.one_of(lines)}"
 

@@ -18,6 +18,7 @@ PRINTED = re.compile(
 )
 FINISHED_STEP = re.compile(r"^ *\d+\. .*(?:done|unchanged)", re.MULTILINE)
 PLACEHOLDER = re.compile(r"@(backup|run|printed|unfinished)(\d*)")
+NEW_CA = "give the new `ca.crt`"
 # Seconds without output until an operator kills a run. That is one more interruption, not a failure.
 SILENCE = 40
 
@@ -84,6 +85,9 @@ class Operators:
             command.follow(watch.sample, silence, until=lambda: abort(command.output))
             command.end()
         self.remember(command)
+        # The clients read the CA from `pki_dir`, so they have the new one already.
+        if command.code == 3 and NEW_CA in command.output:
+            return self.run(operator, "resume last", silence=silence)
         return command
 
     def ask(self, operator: str, line: str) -> None:

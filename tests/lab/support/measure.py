@@ -393,7 +393,7 @@ class Measured:
             between()
             self.text = lab.inside(RUNBOOK, "exec", str(file), "--dry-run", check=True).stdout if case.watched else ""
             with watching(lab) if case.watched else nullcontext() as self.client:
-                self.run = lab.inside(RUNBOOK, "exec", str(file), "--yes", "--format", "plain", stdin=subprocess.DEVNULL)
+                self.run = lab.past_new_ca(lab.inside(RUNBOOK, "exec", str(file), "--yes", "--format", "plain", stdin=subprocess.DEVNULL))
         self.after = self.looks(wanted)
         if not case.refused:
             self.cluster = self.cluster[0], ClusterLook(lab, self.after[0])
