@@ -579,7 +579,7 @@ pub static GUARDS: &[GuardEntry] = &[
         GuardName::RevisionBumps,
         "revision-bumps",
         BUMPS,
-        "every host's restore tool can bump the revision so that watchers notice the restore, or there are no watchers",
+        "`bump` is positive, so that watchers notice the restore, or there are no watchers",
         "require revision-bumps(members, members, bump)",
     ),
     entry(

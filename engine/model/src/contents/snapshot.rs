@@ -175,6 +175,9 @@ pub struct CheckedLogin {
 /// cluster id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotSource {
+    /// The cluster's name. Empty if it is unknown.
+    #[serde(skip)]
+    pub cluster: String,
     /// In hex without padding.
     pub cluster_id: String,
     /// The [`machine_fingerprint`] of each member whose host answered.

@@ -256,6 +256,10 @@ pub enum Action {
         /// pages. `sha256` and `size` describe the original.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         defragment: bool,
+        /// The file is a snapshot, and the host gets it this many revisions further, because its tool
+        /// can't bump them. `sha256` and `size` describe the original.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        bump: Option<i64>,
     },
     /// Removes a file that this run uploaded.
     RemoveUpload {
@@ -478,8 +482,11 @@ pub enum Action {
         token: String,
         /// `--initial-advertise-peer-urls`.
         peer_url: String,
-        /// `--bump-revision` with `--mark-compacted`; none: the tool has neither.
+        /// The revisions to skip, by `--bump-revision` with `--mark-compacted`.
         bump: Option<i64>,
+        /// The tool has neither flag, so the `Upload` of the snapshot skips those revisions.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_bumped_by_upload: bool,
         /// Owner of the new tree, by name or number. Empty if systemd creates the user at each start.
         owner: String,
         /// As in `TrialRestore`.
@@ -654,12 +661,13 @@ impl RestoredMember {
                 token,
                 peer_url,
                 bump,
+                is_bumped_by_upload,
                 ..
             } => Some(Self {
                 initial_cluster,
                 token,
                 peer_url,
-                bump,
+                bump: if is_bumped_by_upload { None } else { bump },
             }),
             _ => None,
         }

@@ -95,11 +95,17 @@ impl LocalFiles {
         pending.is_some_and(|backup| backup.find_recent(&self.backup_keys()).is_ok())
     }
 
-    fn recent_backups(&self) -> Result<Listing, String> {
-        let listing = self.backups.as_ref().map(Backups::list_recent).transpose();
-        Ok(listing
-            .map_err(|error| error.to_string())?
-            .unwrap_or_default())
+    /// Backups that can't be used may still be this cluster's, so they don't count as an empty store.
+    fn read_latest_backup(&self) -> Result<Option<KnownBackup>, String> {
+        let listing = match self.backups.as_ref().map(Backups::list_recent) {
+            None | Some(Err(BackupError::OtherCluster { .. })) => return Ok(None),
+            Some(listing) => listing.map_err(|error| error.to_string())?,
+        };
+        match (listing.backups.first(), listing.unusable.first()) {
+            (Some(backup), _) => Ok(Some(backup.manifest.known())),
+            (None, Some(backup)) => Err(format!("`{}`: {}", backup.id, backup.why)),
+            (None, None) => Ok(None),
+        }
     }
 
     /// For the runs that can do without the store: they must not wait for a bucket that is down.
@@ -312,14 +318,9 @@ impl Files for LocalFiles {
     }
 
     fn latest_backup(&self) -> Result<Option<KnownBackup>, String> {
-        let read = || {
-            Ok(self
-                .recent_backups()?
-                .backups
-                .first()
-                .map(|backup| backup.manifest.known()))
-        };
-        self.latest.get_or_init(read).clone()
+        self.latest
+            .get_or_init(|| self.read_latest_backup())
+            .clone()
     }
 
     fn mounted_secrets(&self) -> Option<HostSecrets> {

@@ -9,7 +9,7 @@ use runbook_model::event::{Event, Record, RunEnd};
 use runbook_model::last_check::Initiator;
 use runbook_model::plan::Plan;
 use runbook_model::saved_plan::RunConnections;
-use runbook_run::{AskStep, Confirm, Journal, RunError, RunOptions, stop_channel};
+use runbook_run::{AskStep, Confirm, Journal, RunError, RunOptions, RunState, stop_channel};
 use tokio::sync::mpsc::unbounded_channel;
 
 use super::event_queue::{Backlog, EventQueue};
@@ -31,6 +31,21 @@ pub(super) enum Work<'a> {
         repeat_unknown: bool,
     },
     Rollback(&'a [Record]),
+}
+
+impl Work<'_> {
+    /// The question that `--yes` doesn't answer. A run that has already stopped there continues.
+    fn question_for_later(&self) -> Option<usize> {
+        match self {
+            Self::Start { plan, .. } => plan.question_after_new_ca(),
+            Self::Resume { records, .. } => {
+                let state = RunState::fold(*records);
+                let question = state.plan.as_ref()?.question_after_new_ca()?;
+                (state.cursor < question).then_some(question)
+            }
+            Self::Rollback(_) => None,
+        }
+    }
 }
 
 pub(super) struct Supervision<'a> {
@@ -105,6 +120,11 @@ impl Supervision<'_> {
             plan_digest: None,
             connections: None,
             ask_step: self.questions.before_each_step.then(|| prompter.ask_step()),
+            pause_at: if self.questions.before_irreversible {
+                None
+            } else {
+                work.question_for_later()
+            },
             overrides: self.overrides,
         };
         let (world, journal) = (self.world, Box::new(self.journal));

@@ -11,6 +11,7 @@ mod exposure;
 mod file_faults;
 mod forecast;
 mod foreseen;
+mod harms;
 mod held_backups;
 mod host_values;
 pub(crate) mod implied_guards;
@@ -29,6 +30,7 @@ mod pod_restarts;
 mod pods;
 mod questions;
 mod reinstalled_hosts;
+mod repeated_restore;
 mod room;
 mod rounds;
 mod service_names;
@@ -142,6 +144,7 @@ fn plan_on(
             pods::add(&mut plan, observed, prepared.request.overrides);
             losses::add(&mut plan, observed, prepared.request.overrides);
             forecast::add(&mut plan, observed, &prepared.request);
+            harms::add(&mut plan, observed, &prepared.request);
             foresight.add_to(&mut plan);
             last_check::add(&mut plan, observed, prepared.request.overrides);
             plan.warnings.extend(plan.risk_without_spare_member());
@@ -219,6 +222,8 @@ struct PlanBuilder<'a> {
     has_waited: bool,
     /// The paths that programs on this machine have created or mentioned so far.
     named_here: Vec<String>,
+    /// The paths on each host that only this run uses, and that it has uploaded a file to so far.
+    uploads: BTreeMap<HostName, Vec<String>>,
     /// Unreachable hosts that steps work on.
     unreachable: BTreeSet<HostName>,
     /// Unreachable hosts that a step has waited for by now.
@@ -287,6 +292,7 @@ impl<'a> PlanBuilder<'a> {
             has_own_program: false,
             has_waited: false,
             named_here: Vec::new(),
+            uploads: BTreeMap::new(),
             unreachable: BTreeSet::new(),
             awaited: BTreeSet::new(),
             required_hosts: BTreeSet::new(),
@@ -419,6 +425,10 @@ impl<'a> PlanBuilder<'a> {
     fn converged(&self, used: &[GuardUse]) -> PlanResult<Option<String>> {
         let planned = self.plan_guards(used, self.start_view())?;
         let done = !planned.is_empty() && planned.iter().all(|g| g.verdict.holds());
+        if done {
+            let forcing = used.iter().find_map(|used| self.forcing_parameter(used));
+            self.refuse_outdated_restore(&planned, forcing)?;
+        }
         Ok(done.then(|| {
             let reasons = used.iter().zip(&planned).map(|(used, planned)| {
                 let forced = self.forcing_parameter(used);

@@ -383,6 +383,7 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
             without_leases_s: None,
             lease_evidence: None,
             defragment: false,
+            bump: None,
         },
     };
     work.actions

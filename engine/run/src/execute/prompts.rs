@@ -2,6 +2,7 @@
 
 use runbook_model::event::{Event, RunEnd};
 use runbook_model::plan::PlanStep;
+use runbook_model::reasons::StopReason;
 
 use super::gate::Gate;
 use super::{Executor, FinishedRun, Flow, RunError};
@@ -50,6 +51,11 @@ impl Executor {
         // A Ctrl-C from before the prompt is no answer to it.
         if self.stop_requested()? {
             return Ok(Flow::Failed(RunFailure::Interrupted));
+        }
+        if self.options.pause_at == Some(self.state.cursor) {
+            let prompt = prompt.to_owned();
+            let reason = StopReason::NewCa { prompt };
+            return Ok(Flow::End(RunEnd::Failed { reason }));
         }
         let ask = self.options.confirm.clone();
         let text = prompt.to_owned();

@@ -266,6 +266,7 @@ impl SimulatedCluster {
         });
         let restore = Action::RestoreDataDir {
             trial: None,
+            is_bumped_by_upload: false,
             tool: "/usr/bin/etcdutl".to_owned(),
             snapshot: SNAPSHOT.to_owned(),
             data_dir: spec.data_dir.clone(),
