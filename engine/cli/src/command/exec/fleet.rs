@@ -215,7 +215,8 @@ fn back_up(args: &ExecArgs, context: &Context) -> CommandResult {
     let outcomes = Outcomes::new(back_up_fleet(&request, context)?, |backup| {
         match backup.end.exit_code() {
             exit::OK => ClusterRow::new(exit::OK, format!("saved in {}", backup.stores.join(", "))),
-            code => ClusterRow::new(code, "no backup was saved"),
+            // A backup that has found a fault is saved all the same.
+            code => ClusterRow::new(code, "the backup failed"),
         }
     });
     match args.progress_format() {
