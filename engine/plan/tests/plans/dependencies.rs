@@ -30,7 +30,10 @@ fn with_dependencies(facts: &mut HostFacts) {
         "--listen-peer-urls=https://0.0.0.0:2380",
         "--key-file=/etc/etcd/pki/server.key",
     ];
-    facts.etcd_processes[0].settings = Settings::from_flags(flags, "the unit");
+    // A runbook that can't harm etcd doesn't ask for its processes.
+    if let Some(process) = facts.etcd_processes.first_mut() {
+        process.settings = Settings::from_flags(flags, "the unit");
+    }
     let account = Account {
         groups: Some(vec!["etcd".to_owned()]),
         ..Account::named("etcd")
