@@ -4,32 +4,29 @@
 //! A failure is noted in the store for other users, and in the state directory in case the store is
 //! what has failed. So a store without a note proves nothing.
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
-use std::{fs, io};
 
 use jiff::Timestamp;
-use runbook_backups::{Backups, Cluster};
+use runbook_backups::Backups;
 use runbook_monitor::LastAttempt;
 use runbook_text::file::{dir_of, replace};
-use sha2::{Digest as _, Sha256};
 
 use super::held_backups;
 use crate::context::Context;
+use crate::inputs::backup_records::{record_encryption, record_file};
 
 /// Its files have seconds since the epoch.
 const FAILED: &str = "failed-backups";
 /// Its files have a time in the format of RFC 3339.
 const SUCCEEDED: &str = "succeeded-backups";
-/// Its files have the place of a store.
-const ENCRYPTED: &str = "encrypted-backups";
 /// A store that is down must not delay the run's own error.
 const STORE_LIMIT: Duration = Duration::from_secs(3);
 
-/// If the store has taken the backup, the held ones follow it. Errors are ignored, because the run's own result is the one to report.
+/// If the store has taken the backup, the held ones follow it. Errors are ignored, because the run's
+/// own result is the one to report.
 pub fn record_attempt(backups: &Backups, has_succeeded: bool, context: &Context) {
     let now = Timestamp::now();
     let file = |kind| record_file(kind, backups.store().place(), context);
@@ -56,29 +53,6 @@ pub fn record_attempt(backups: &Backups, has_succeeded: bool, context: &Context)
             within_limit(move || drop(backups.note_failure(now)));
         }
     }
-}
-
-/// Without its `group_vars`, an inventory may name another store, which shows no earlier backup.
-fn record_encryption(backups: &Backups, context: &Context) -> io::Result<()> {
-    let file = encryption_file(backups.cluster(), context);
-    if backups.keys().recipients.is_empty() {
-        return fs::remove_file(file);
-    }
-    fs::create_dir_all(dir_of(&file))?;
-    replace(&file, backups.store().place().as_os_str().as_bytes(), 0o600)
-}
-
-/// The store of this user's last routine backup of the cluster, if that was encrypted.
-pub(crate) fn last_encrypted_store(cluster: &Cluster, context: &Context) -> Option<PathBuf> {
-    let store = fs::read(encryption_file(cluster, context)).ok()?;
-    Some(OsStr::from_bytes(&store).into())
-}
-
-/// The cluster's name may be in `group_vars`, too, so it isn't part of the file's name.
-fn encryption_file(cluster: &Cluster, context: &Context) -> PathBuf {
-    let inventory = cluster.inventory.as_deref().unwrap_or_default();
-    let identity = format!("{inventory} {}", cluster.hosts.join(" "));
-    record_file(ENCRYPTED, identity.as_ref(), context)
 }
 
 fn within_limit(work: impl FnOnce() + Send + 'static) {
@@ -119,11 +93,6 @@ fn judge(
     } else {
         LastAttempt::Unknown
     }
-}
-
-fn record_file(kind: &str, store: &Path, context: &Context) -> PathBuf {
-    let name = hex::encode(Sha256::digest(store.as_os_str().as_bytes()));
-    context.environment.state_dir.join(kind).join(name)
 }
 
 #[cfg(test)]

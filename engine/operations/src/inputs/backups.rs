@@ -11,13 +11,13 @@ use runbook_model::plan::Plan;
 use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_run::RunState;
 
+use super::backup_records::last_encrypted_store;
 use super::inventories;
 use super::inventories::{absolute_inventory, connections, group_hosts, overrides};
 use super::places::Places;
 use super::request::{ClusterRequest, ConnectionOptions};
 use super::stored_runs::runs_dir;
 use crate::context::{Context, Failure, exit};
-use crate::health::backup_attempts::last_encrypted_store;
 
 /// The backups of a group's members, and their settings; none if the group has no hosts. `sources`
 /// are the values of `-i`.

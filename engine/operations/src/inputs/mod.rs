@@ -1,6 +1,7 @@
 //! Finds and reads what is on this machine: inventories, runbooks, files, backups and journals.
 
 pub mod ansible;
+pub(crate) mod backup_records;
 pub mod backups;
 mod cluster_name;
 pub mod command_line;
