@@ -132,7 +132,7 @@ fn a_restore_names_the_last_backup_of_each_newer_timeline() {
     ends_with(0, &cluster, "exec backup");
     start_empty(&cluster, &[1]);
     put(&cluster, "second", 9);
-    ends_with(0, &cluster, "exec backup");
+    ends_with(2, &cluster, "exec backup");
     let text = ends_with(
         0,
         &cluster,
