@@ -572,7 +572,7 @@ const EXIT_CODES: &[Entry] = &[
     ),
     (
         "3",
-        "Refused by a guard, and nothing was changed. A dry run also exits with it if a guard is certain to stop the run later. Also a run that has finished, but leaves `then run` lines to you. `status`: no quorum, an alarm blocks writes, or the data is in doubt. `simulate`: guards refuse every starting point. `capacity`: no quota is large enough. `resume`, `rollback`: there is nothing to resume or to undo.",
+        "Refused by a guard, and nothing was changed. A dry run also exits with it if a guard is certain to stop the run later. Also a run that has finished, but leaves `then run` lines to you, or that pauses until clients have a new CA. `status`: no quorum, an alarm blocks writes, or the data is in doubt. `simulate`: guards refuse every starting point. `capacity`: no quota is large enough. `resume`, `rollback`: there is nothing to resume or to undo.",
     ),
     (
         "4",
@@ -600,7 +600,7 @@ const EXIT_CODES: &[Entry] = &[
     ),
     (
         "10",
-        "Bad input: a runbook, inventory, parameter, snapshot or backup. Nothing was changed. `simulate`: a rule was broken. `fmt --check`: a file isn't formatted.",
+        "Bad input: a runbook, inventory, parameter, snapshot or backup. Nothing was changed. `keys`, `snapshot salvage`: the result may be incomplete. `simulate`: a rule was broken. `fmt --check`: a file isn't formatted.",
     ),
     (
         "11",
