@@ -99,6 +99,11 @@ impl LocalFiles {
     fn read_latest_backup(&self) -> Result<Option<KnownBackup>, String> {
         let listing = match self.backups.as_ref().map(Backups::list_recent) {
             None | Some(Err(BackupError::OtherCluster { .. })) => return Ok(None),
+            // Before a first deployment, the store's directory needn't exist yet.
+            Some(Err(BackupError::NoStore(dir))) => {
+                runbook_backups::check_mounted(&dir).map_err(|error| error.to_string())?;
+                return Ok(None);
+            }
             Some(listing) => listing.map_err(|error| error.to_string())?,
         };
         match (listing.backups.first(), listing.unusable.first()) {
