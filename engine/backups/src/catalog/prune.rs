@@ -84,28 +84,7 @@ impl Backups {
         }
         let mut spared = BTreeMap::new();
         if !going.is_empty() && !rules.discards_data {
-            let lost: BTreeSet<_> = listing.history.losses(&own[0].id).collect();
-            spared = self.ends_of_timelines(&own, &going, &lost, rules)?;
-            for id in lost {
-                let why = "it has data that the cluster has lost, so it stays until a restore";
-                spared.insert(id.clone(), why.to_owned());
-            }
-            // `status` advises restoring this one, however old it is.
-            if let Some(highest) = listing
-                .fell_from(&own[0].manifest)
-                .filter(|b| b.manifest.revision > own[0].manifest.revision)
-            {
-                spared.insert(
-                    highest.id.clone(),
-                    "the latest backup has a lower revision, and no restore explains that"
-                        .to_owned(),
-                );
-            }
-            let has_twin = |b: &Backup| b.manifest.node.as_ref().is_some_and(|node| node.has_twin);
-            for backup in own.iter().skip_while(|backup| !has_twin(backup)) {
-                let why = "a clone with the same machine IDs and addresses has saved backups here, so this one may be either cluster's";
-                spared.insert(backup.id.clone(), why.to_owned());
-            }
+            spared = self.spared_backups(&listing, &own, &going, rules)?;
             spared.retain(|id, _| going.remove(id.as_str()));
             for id in self.connecting_backups(&listing, &going) {
                 going.remove(id);
@@ -184,6 +163,38 @@ impl Backups {
         }
         self.check_signing(&listing)?;
         Ok(listing)
+    }
+
+    /// The backups that may have data which no later one has, each with its reason.
+    fn spared_backups(
+        &self,
+        listing: &Listing,
+        own: &[&Backup],
+        going: &BTreeSet<&str>,
+        rules: &KeepRules,
+    ) -> Result<BTreeMap<String, String>, BackupError> {
+        let lost: BTreeSet<_> = listing.history.losses(&own[0].id).collect();
+        let mut spared = self.ends_of_timelines(own, going, &lost, rules)?;
+        for id in lost {
+            let why = "it has data that the cluster has lost, so it stays until a restore";
+            spared.insert(id.clone(), why.to_owned());
+        }
+        // `status` advises restoring this one, however old it is.
+        if let Some(highest) = listing
+            .fell_from(&own[0].manifest)
+            .filter(|b| b.manifest.revision > own[0].manifest.revision)
+        {
+            spared.insert(
+                highest.id.clone(),
+                "the latest backup has a lower revision, and no restore explains that".to_owned(),
+            );
+        }
+        let has_twin = |b: &Backup| b.manifest.node.as_ref().is_some_and(|node| node.has_twin);
+        for backup in own.iter().skip_while(|backup| !has_twin(backup)) {
+            let why = "a clone with the same machine IDs and addresses has saved backups here, so this one may be either cluster's";
+            spared.insert(backup.id.clone(), why.to_owned());
+        }
+        Ok(spared)
     }
 
     /// The backups that stay because a timeline ends with them, each with its reason. The cluster has

@@ -72,10 +72,8 @@ pub fn reconnect(
             connection.ask_become_pass = true;
         }
     }
-    let parameters = plan
-        .parameters
-        .iter()
-        .map(|p| (p.name.clone(), is_secret(&p.name, plan)));
+    let names = plan.parameters.iter().map(|parameter| &parameter.name);
+    let parameters = names.map(|name| (name.clone(), is_secret(name, plan)));
     let of_later_runs = plan.then.iter().flat_map(|later| &later.secrets);
     let parameters = parameters.chain(of_later_runs.map(|name| (name.clone(), true)));
     let (mut inventory_now, mut extra) =

@@ -35,7 +35,10 @@ pub(super) enum Work<'a> {
 
 impl Work<'_> {
     /// The question that `--yes` doesn't answer. A run that has already stopped there continues.
-    fn question_for_later(&self) -> Option<usize> {
+    fn question_for_later(&self, asks_person: bool) -> Option<usize> {
+        if asks_person {
+            return None;
+        }
         match self {
             Self::Start { plan, .. } => plan.question_after_new_ca(),
             Self::Resume { records, .. } => {
@@ -120,11 +123,7 @@ impl Supervision<'_> {
             plan_digest: None,
             connections: None,
             ask_step: self.questions.before_each_step.then(|| prompter.ask_step()),
-            pause_at: if self.questions.before_irreversible {
-                None
-            } else {
-                work.question_for_later()
-            },
+            pause_at: work.question_for_later(self.questions.before_irreversible),
             overrides: self.overrides,
         };
         let (world, journal) = (self.world, Box::new(self.journal));

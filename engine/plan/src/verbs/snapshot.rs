@@ -55,20 +55,9 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
         .as_ref()
         .map(|found| secrets::describe(context, found))
         .unwrap_or_default();
-    let missing = missing.unwrap_or_default();
-    let mut notes = missing.possible;
-
-    // A safety backup must not stop its run, which may be the cure.
     let purpose = purpose_of(context.line, call.run.checked);
-    let mut faults = Vec::new();
-    if purpose.is_routine() {
-        faults = missing.certain;
-        faults.extend(different_data(context));
-        let announce = |fault| format!("the run saves the backup, and then fails: {fault}");
-        notes.extend(faults.iter().map(announce));
-    } else {
-        notes.extend(missing.certain);
-    }
+    let (faults, mut notes) =
+        faults_and_notes(context, purpose.is_routine(), missing.unwrap_or_default());
     notes.extend(super::runtime::missing_for_new_host(
         context,
         secrets.as_ref().is_some_and(|found| !found.without_pki_dir),
@@ -119,6 +108,26 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
         ));
     }
     Ok(work)
+}
+
+/// What fails the run once the backup is saved, and what the plan says. A safety backup has no such
+/// faults: it must not stop its run, which may be the cure.
+fn faults_and_notes(
+    context: &VerbContext<'_>,
+    is_routine: bool,
+    missing: secrets::MissingSecrets,
+) -> (Vec<String>, Vec<String>) {
+    let mut notes = missing.possible;
+    if !is_routine {
+        notes.extend(missing.certain);
+        return (Vec::new(), notes);
+    }
+
+    let mut faults = missing.certain;
+    faults.extend(different_data(context));
+    let announce = |fault| format!("the run saves the backup, and then fails: {fault}");
+    notes.extend(faults.iter().map(announce));
+    (faults, notes)
 }
 
 /// An earlier step may replace the member that differs, so the prediction has to show it, too.

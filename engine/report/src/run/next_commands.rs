@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use runbook_model::action::{Action, Outcome};
-use runbook_model::advice::command::{REPAIR, RESUME, ROLLBACK, SHOW, STATUS, Subcommand, UNLOCK};
+use runbook_model::advice::command::{
+    Command, REPAIR, RESUME, ROLLBACK, SHOW, STATUS, Subcommand, UNLOCK,
+};
 use runbook_model::advice::{NextSteps, Suggestion};
 use runbook_model::backup_name::PendingBackup;
 use runbook_model::event::{RunEnd, StepEnd};
@@ -41,16 +43,7 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
     match end {
         RunEnd::Failed {
             reason: StopReason::NewCa { .. },
-        } => {
-            let mut steps = resume(Some(
-                "give the new `ca.crt` in `pki_dir` to every other client",
-            ));
-            steps.next = Some(Suggestion::new(
-                command(RESUME).flag("--yes"),
-                "continues to the end, and drops the old CA; without `--yes`, it asks first",
-            ));
-            steps
-        }
+        } => after_new_ca(resume(None), command(RESUME)),
         RunEnd::Failed { .. } if end.is_declined() => resume(None),
         _ if end.is_declined() => NextSteps::default(),
         // The reason of a refusal says what to do.
@@ -106,6 +99,17 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
         )),
         RunEnd::Stuck { .. } => after_failed_undo(plan, flags),
     }
+}
+
+/// `--yes` has paused at the question about a new CA. The second time, it answers.
+fn after_new_ca(mut steps: NextSteps, resume: Command) -> NextSteps {
+    let task = "give the new `ca.crt` in `pki_dir` to every other client";
+    steps.tasks.push(task.to_owned());
+    steps.next = Some(Suggestion::new(
+        resume.flag("--yes"),
+        "continues to the end, and drops the old CA; without `--yes`, it asks first",
+    ));
+    steps
 }
 
 fn after_failed_undo(plan: &Plan, flags: &str) -> NextSteps {

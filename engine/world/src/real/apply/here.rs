@@ -99,17 +99,14 @@ impl OrderExecutor<'_> {
                 "the script succeeded, but its `check` still fails".to_owned()
             }
             _ => {
-                self.world.state.reports.keep(
-                    self.host,
-                    self.order,
-                    ProgramReport {
-                        action: at,
-                        output,
-                        value,
-                        is_secret,
-                        kept: None,
-                    },
-                );
+                let report = ProgramReport {
+                    action: at,
+                    output,
+                    value,
+                    is_secret,
+                    kept: None,
+                };
+                self.world.state.reports.keep(self.host, self.order, report);
                 return Ok(Outcome::Done {
                     changed: !read_only,
                 });

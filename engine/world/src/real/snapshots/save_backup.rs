@@ -55,11 +55,7 @@ impl OrderExecutor<'_> {
         };
         let path = Path::new(dest);
         let keys = &world.state.settings.backup_keys;
-        let held = if *is_held {
-            HeldBackup::at(path, keys)
-        } else {
-            None
-        };
+        let held = is_held.then(|| HeldBackup::at(path, keys)).flatten();
 
         let mut source = world.source_cluster(spec);
         source.purpose = *purpose;

@@ -105,16 +105,7 @@ impl OrderExecutor<'_> {
                     let reason = format!("the secrets for `{path}` are missing");
                     return (sources, Some(FailedSource { index, reason }));
                 };
-                let bytes = text.expose().as_bytes();
-                sources.push(UploadSource {
-                    index,
-                    path: path.clone(),
-                    sha256: runbook_model::facts::sha256(bytes),
-                    size: bytes.len() as u64,
-                    content: Some(bytes.to_vec()),
-                    own: None,
-                    trailing_hash: None,
-                });
+                sources.push(source_in_memory(index, path, text.expose().as_bytes()));
             }
             let Action::Upload {
                 source,
@@ -498,4 +489,17 @@ fn open_at(path: &str, offset: u64, prefix: &str, size: u64) -> std::io::Result<
     let matches =
         offset <= size && (offset == 0 || digest(&mut (&mut file).take(offset))? == prefix);
     Ok((file, if matches { offset } else { 0 }))
+}
+
+/// A file with secrets, which is never written on the control node.
+fn source_in_memory(index: usize, path: &str, bytes: &[u8]) -> UploadSource {
+    UploadSource {
+        index,
+        path: path.to_owned(),
+        sha256: runbook_model::facts::sha256(bytes),
+        size: bytes.len() as u64,
+        content: Some(bytes.to_vec()),
+        own: None,
+        trailing_hash: None,
+    }
 }
