@@ -425,8 +425,9 @@ fn a_backup_that_finds_corruption_is_saved_and_fails() {
     cluster.etcdctl(&["put", "account", "balance-1000"]);
     put(&cluster, "other", 10);
     ends_with(0, &cluster, "exec backup");
-    let good = fs::read_dir(default_store(&cluster)).unwrap().next();
-    let good = good.unwrap().unwrap().file_name().into_string().unwrap();
+    let mut entries = fs::read_dir(default_store(&cluster)).unwrap().flatten();
+    let good = entries.find(|entry| entry.path().join("manifest.json").exists());
+    let good = good.unwrap().file_name().into_string().unwrap();
     corrupt(&cluster, 1);
 
     // A safety backup doesn't stop its run, so the next routine backup fails in its place.

@@ -140,8 +140,8 @@ fn restores_without_a_dead_host_and_takes_it_back() {
 
 /// A cluster with users, whose encrypted backup has its secrets. A copy of its `pki_dir` is in `old`.
 fn with_secrets() -> LocalCluster {
-    let cluster = LocalCluster::prepare(1, "backup_secrets=true\n");
-    exec(&cluster, "deploy -i 1.inv").assert_stderr(0, &[]);
+    let cluster = LocalCluster::new(1, 1);
+    shell(&cluster, "echo backup_secrets=true >>1.inv");
     for line in [
         "put /kept v",
         "put /kept w",
@@ -197,15 +197,12 @@ fn a_backup_brings_back_the_ca() {
 
 #[runbook_test::needs(server)]
 #[test]
-fn a_deploy_after_the_disaster_warns_and_can_be_corrected() {
+fn a_deploy_after_the_disaster_is_refused_and_can_be_corrected() {
     let cluster = with_secrets();
     fs::remove_dir_all(cluster.sandbox.path().join("e1")).unwrap();
-    let warnings = [
-        "the store has backups of it",
-        "creates a new CA",
-        "can't connect",
-    ];
-    exec(&cluster, "deploy -i 1.inv").assert_stderr(0, &warnings);
+    exec(&cluster, "deploy -i 1.inv").assert_stderr(3, &["the backup store has its data"]);
+    let deploy = "deploy -i 1.inv --override discard-data --reason test";
+    exec(&cluster, deploy).assert_stderr(0, &["creates a new CA", "can't connect"]);
     let restore = format!("restore -i 1.inv {OVER_LIVE}");
     exec(&cluster, &restore).assert_stderr(0, &["had another CA", "`-e replace_ca=true`"]);
     assert_eq!(keys(&cluster), "/kept");
