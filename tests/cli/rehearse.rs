@@ -71,7 +71,7 @@ fn prints_times_last_and_removes_everything() {
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
     let times: Value = serde_json::from_str(&output.stdout).unwrap();
     assert_eq!(times["done"], true);
-    assert_eq!(times["compared"], "revision 31, 5 keys");
+    assert_eq!(times["compared"], "revision 1000000031, 5 keys");
     let kinds: Vec<_> = times["phases"]
         .as_array()
         .unwrap()
