@@ -288,11 +288,21 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
 }
 
 /// A file that the operator names may be of any cluster, if there is no data that it could displace.
+/// A stopped clone only has the data of the cluster that the snapshot was taken of.
 fn must_be_own(context: &VerbContext<'_>, path: &str) -> bool {
     let (run, view) = (context.call.run, context.observed);
+    let source = view
+        .snapshots
+        .get(path)
+        .and_then(|found| found.source.as_ref());
+    let is_clone = |host| {
+        let wal = view.stored_data(host).and_then(|data| data.log.as_ref());
+        wal.zip(source)
+            .is_some_and(|(wal, source)| format!("{:x}", wal.cluster_id) == source.cluster_id)
+    };
     let is_empty = || {
         view.cluster.serving().next().is_none()
-            && (view.specs.keys()).all(|host| has_data(view, host) == Sight::No)
+            && (view.specs.keys()).all(|host| has_data(view, host) == Sight::No || is_clone(host))
             && run.files.latest_backup() == Ok(None)
     };
     // A saved plan names its backup as a file, and has to come out with the same overridden guard.
