@@ -35,10 +35,9 @@ pub fn deployed(count: usize, variables: &str) -> LocalCluster {
 }
 
 pub fn put(cluster: &LocalCluster, prefix: &str, count: usize) {
+    cluster.wait_for_leader();
     for n in 0..count {
-        // A member that has just started needs time for its election.
-        let (dial, command) = ("--dial-timeout=60s", "--command-timeout=60s");
-        cluster.etcdctl(&[dial, command, "put", &format!("{prefix}{n}"), "v"]);
+        cluster.etcdctl(&["put", &format!("{prefix}{n}"), "v"]);
     }
 }
 

@@ -62,8 +62,6 @@ fn a_found_directory_with_a_wrong_old_value_needs_a_person() {
         put(&cluster, "later", 12);
         cluster.etcdctl(&["defrag", "--cluster"]);
         cluster.kill(2);
-        // A read waits for the next leader. A write could be sent to the one that was just killed.
-        cluster.etcdctl(&["--command-timeout=60s", "get", "first"]);
         put(&cluster, "last", 1);
         cluster.kill(1);
         cluster.kill(3);

@@ -100,6 +100,20 @@ impl LocalCluster {
         }
     }
 
+    /// Waits until the first member answers a linearizable read. Until then, it may still follow a
+    /// leader that was killed, and etcd drops a write that is forwarded there.
+    pub fn wait_for_leader(&self) {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        loop {
+            let out = self.etcdctl_once(&["get", "leader"]);
+            if out.status.success() {
+                return;
+            }
+            assert!(Instant::now() < deadline, "{out:?}");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
     /// Writes values that can't be compressed.
     pub fn put_random_megabytes(&self, count: usize) {
         for n in 0..count {

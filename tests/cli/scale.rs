@@ -146,8 +146,7 @@ fn requires_a_healthy_cluster() {
 
     // A member that is already down.
     cluster.kill(3);
-    // Waits until there is a leader again.
-    cluster.etcdctl(&["get", "key"]);
+    cluster.wait_for_leader();
     down(
         "etcd1",
         &[
