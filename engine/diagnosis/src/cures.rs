@@ -2,6 +2,8 @@
 
 use runbook_model::advice::Job;
 use runbook_model::agreement::Agreement;
+use runbook_model::host::HostName;
+use runbook_model::identity::is_blank_namesake;
 use runbook_model::peer_tls::peer_checks;
 
 use crate::Cause;
@@ -79,32 +81,60 @@ impl Situation<'_> {
                 "gives the members the larger quota of `etcd_quota_bytes`",
             ));
         }
-        let has_gaps = view
-            .cluster
-            .serving()
-            .any(|(_, s)| s.db_size_in_use < s.db_size / 4 * 3);
-        let is_compacted = view.cluster.serving().all(|(_, status)| {
-            let compacted = status.hash.map_or(0, |hash| hash.compact_revision);
-            compacted >= status.revision
-        });
-        let is_full_of_keys = self.has(Cause::NearQuota) && is_compacted && !has_gaps;
-        if self.has(Cause::Nospace) && !is_full_of_keys {
-            // No member can be replaced while the alarm is on.
-            let mut failed = self.in_state(MemberState::Lost);
-            failed.extend(
-                self.hosts(|cause| matches!(cause, Cause::AddressChanged | Cause::NotAMember)),
-            );
-            failed.retain(|host| view.cluster.status(host).is_none());
-            let without = owned(&failed);
-            let effect = "drops old revisions, frees their space, and clears the alarm";
-            let mut remedy = Remedy::new(Job::RecoverNospace { without }, effect);
-            remedy
-                .may_override
-                .extend((view.quorum().can_lose() == 0).then_some(BRIEF_OUTAGE));
-            all.push(remedy);
-        } else if self.has(Cause::NearQuota) && has_gaps {
+        if self.can_clear_nospace() {
+            if self.hosts_out_of_sight().is_empty() {
+                all.push(self.clear_nospace());
+            }
+        } else if self.has(Cause::NearQuota) && self.has_gaps() {
             all.push(Remedy::new(Job::Maintain, "defragments the databases"));
         }
         all
+    }
+
+    /// A member that can't be seen may be running, and raise the alarm again. So only a person may
+    /// leave it out.
+    pub fn space_despite_unseen_members(&self) -> Option<Remedy> {
+        (self.can_clear_nospace() && !self.hosts_out_of_sight().is_empty())
+            .then(|| self.clear_nospace())
+    }
+
+    fn hosts_out_of_sight(&self) -> Vec<&HostName> {
+        let mut hosts = self.hosts(|cause| cause == Cause::HostUnreachable);
+        let all = self.view.specs.keys();
+        hosts.extend(all.filter(|host| is_blank_namesake(host, self.view)));
+        hosts
+    }
+
+    fn has_gaps(&self) -> bool {
+        let mut serving = self.view.cluster.serving();
+        serving.any(|(_, status)| status.db_size_in_use < status.db_size / 4 * 3)
+    }
+
+    fn can_clear_nospace(&self) -> bool {
+        let is_compacted = self.view.cluster.serving().all(|(_, status)| {
+            let compacted = status.hash.map_or(0, |hash| hash.compact_revision);
+            compacted >= status.revision
+        });
+        let is_full_of_keys = self.has(Cause::NearQuota) && is_compacted && !self.has_gaps();
+        self.has(Cause::Nospace) && !is_full_of_keys
+    }
+
+    fn clear_nospace(&self) -> Remedy {
+        // No member can be replaced while the alarm is on.
+        let mut failed = self.in_state(MemberState::Lost);
+        failed
+            .extend(self.hosts(|cause| matches!(cause, Cause::AddressChanged | Cause::NotAMember)));
+        failed.extend(self.hosts_out_of_sight());
+        failed.retain(|host| self.view.cluster.status(host).is_none());
+        failed.sort();
+        failed.dedup();
+
+        let without = owned(&failed);
+        let effect = "drops old revisions, frees their space, and clears the alarm";
+        let mut remedy = Remedy::new(Job::RecoverNospace { without }, effect);
+        if self.view.quorum().can_lose() == 0 {
+            remedy.may_override.push(BRIEF_OUTAGE);
+        }
+        remedy
     }
 }

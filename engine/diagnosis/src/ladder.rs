@@ -18,6 +18,7 @@ use runbook_model::view::View;
 
 use crate::by_hand::start_control_plane;
 use crate::cluster::{backup_ahead_of_disks, lacked_backup, last_good_backup};
+use crate::last_error::LastError;
 use crate::rebuild::{
     DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild, rival, separate,
 };
@@ -125,6 +126,11 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
             choices: between_hashes(view).into_iter().chain(recoveries).collect(),
             ..Remedies::default()
         };
+        out.choices.extend(
+            situation
+                .space_despite_unseen_members()
+                .map(|run| vec![run]),
+        );
         if view.is_empty_cluster() {
             let sources = histories(unused.into_iter().chain(lacked_backup(view)));
             out.rival = rival(&sources, view);
@@ -157,6 +163,7 @@ impl<'a> Situation<'a> {
         let mut hosts = self.in_state(MemberState::Stopped);
         hosts
             .retain(|host| self.view.member_list().is_none() || self.view.entry_of(host).is_some());
+        hosts.retain(|host| !self.may_be_removed(host));
         // A member that fails again would fail the start of the others, too.
         let mut sound = self.hosts(|cause| matches!(cause, Cause::Stopped | Cause::WrongOwner));
         sound.retain(|host| hosts.contains(host));
@@ -168,6 +175,13 @@ impl<'a> Situation<'a> {
         } else {
             hosts
         }
+    }
+
+    /// A removal is permanent, so only a member list can show that such an error is outdated.
+    fn may_be_removed(&self, host: &HostName) -> bool {
+        let error = LastError::from_log(&self.view.specs[host], self.view);
+        self.view.member_list().is_none()
+            && error.is_some_and(|error| error.complaint.cause == Cause::Removed)
     }
 
     fn start(&self) -> Option<Remedy> {
@@ -411,7 +425,15 @@ impl<'a> Situation<'a> {
         let can_elect = self.can_elect(elsewhere)
             && outvoted.is_empty()
             && self.can_restart_pods(&self.startable());
-        if view.lacks_voters() {
+        let mut removed = self.in_state(MemberState::Stopped);
+        removed.retain(|host| self.may_be_removed(host));
+        if !removed.is_empty() {
+            out.task = Some(format!(
+                "add the other members to `-i`: etcd has logged that {} was removed from the cluster",
+                names(&removed)
+            ));
+        }
+        if view.lacks_voters() || !removed.is_empty() {
             return out;
         }
         if self.has_unseen_quorum() {

@@ -9,6 +9,7 @@ use super::check::{
 use super::{hints, listed_member, member_text, membership, voters};
 use crate::cluster::{Alarm, Member, MemberProbe, MemberStatus, SilentCause};
 use crate::host::HostName;
+use crate::identity::is_blank_namesake;
 use crate::member_list::{outdated_peer_url, voters_elsewhere};
 use crate::quorum::{Quorum, quorum};
 use crate::view::View;
@@ -468,7 +469,9 @@ pub(super) fn formed(members: &[HostName], view: &View) -> Verdict {
         let missing: Vec<_> = members
             .iter()
             .filter_map(|h| view.specs.get(h))
-            .filter(|spec| !listed.contains(spec.name.as_str()))
+            .filter(|spec| {
+                !listed.contains(spec.name.as_str()) || is_blank_namesake(&spec.host, view)
+            })
             .map(|spec| format!("`{}`", spec.name))
             .collect();
         return if missing.is_empty() {

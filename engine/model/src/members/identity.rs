@@ -9,6 +9,7 @@ use crate::cluster::{Member, MemberProbe, MemberStatus};
 use crate::endpoint_url::is_loopback;
 use crate::host::{HostName, MemberSpec};
 use crate::hostless::connected_host;
+use crate::sight::{Sight, has_data};
 use crate::view::View;
 
 /// What ties a member to a host, the weakest first.
@@ -60,6 +61,12 @@ pub fn listed_member<'a>(host: &HostName, view: &'a View) -> Option<&'a Member> 
         return members.iter().find(|member| member.id == id);
     }
     entry_in(members, host, view)
+}
+
+/// Whether a host without data has nothing in common with a listed member but its name.
+pub fn is_blank_namesake(host: &HostName, view: &View) -> bool {
+    let home = listed_member(host, view).and_then(|member| home_of(member, view));
+    matches!(home, Some((_, Tie::Name))) && has_data(view, host) == Sight::No
 }
 
 /// A host's entry in a member list.

@@ -95,6 +95,13 @@ impl Draw {
             Blindfold::OnlyHostWithPassword(n),
             Blindfold::Namesake(n),
         ];
+        // Without a host whose member was removed, the inventory is complete, and nothing is withheld.
+        let mut withheld = kinds.iter_mut();
+        if damages.contains(&(Damage::Removed, n))
+            && let Some(kind) = withheld.find(|kind| **kind == Blindfold::WithoutHost(n))
+        {
+            *kind = Blindfold::WithoutHost(n % members + 1);
+        }
         // `preflight` measures the hosts that it is given, so another inventory is another request.
         if request.is_some_and(|shipped| shipped.name == "preflight") {
             kinds.retain(|kind| kind.hosts(members) == Blindfold::None.hosts(members));
