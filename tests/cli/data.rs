@@ -256,12 +256,16 @@ fn a_person_chooses_between_an_emptied_majority_and_the_old_data() {
             .stdout
             .replace("3.inv", "prod.inv")
             .replace("=etcd3 --", "=etcd3\n    --");
-        let is_choice = |line: &&str| {
-            ["choice:", "    --", "  with "]
-                .iter()
-                .any(|start| line.starts_with(start))
+        // What a choice loses has revisions, which vary.
+        let shown = |line: &str| match line.split_once("; loses ") {
+            Some((keeps, _)) => Some(format!("{keeps}; loses ...")),
+            None if line.starts_with("choice:") || line.starts_with("    --") => {
+                Some(line.to_owned())
+            }
+            None => None,
         };
-        let choices = Vec::from_iter(text.lines().filter(is_choice)).join("\n");
+        let choices: Vec<_> = text.lines().filter_map(shown).collect();
+        let choices = choices.join("\n");
         assert_shown("docs/guides/cluster-down.md", "choices", &choices);
         let status: Json =
             serde_json::from_str(&run(&cluster, "status --format json").stdout).unwrap();

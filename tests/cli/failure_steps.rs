@@ -33,7 +33,7 @@ fn run_after_the_rollback_and_keep_the_exit_code() {
         "{review}"
     );
     fixture
-        .own("exec", &["-y"])
+        .own("exec", &["-y", "-v"])
         .assert_stderr(5, &["FAILED 2. Page", "done 3. Log"]);
     assert_eq!(fixture.text_of("log"), "1\n");
 }

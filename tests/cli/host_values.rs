@@ -226,7 +226,10 @@ fn a_condition_never_silently_uses_another_hosts_variable() {
 
 #[test]
 fn a_required_comparison_must_hold_on_every_host() {
-    for (other, code, says) in [("spare", 0, "done"), ("replica", 3, "on h2")] {
+    for (other, code, says) in [
+        ("spare", 0, "done"),
+        ("replica", 3, "h2 has role \"replica\""),
+    ] {
         let lines = format!("require chosen(role != \"{other}\")\n{}", marking("true"));
         with_roles(&lines, "role=primary")
             .own("exec", &[])

@@ -206,7 +206,7 @@ fn failures_point_to_the_line_in_the_library() {
     let fixture = ImportFixture::new();
     fixture.write_library(&LIBRARY.replace("echo {text} >", "exit 7; echo {text} >"));
     let output = fixture.runbook(&["exec", "own.etcdrb", "-i", "web.inv", "--yes"]);
-    output.assert_stderr(2, &["lib/own.etcdrb:5:5", "exit 7"]);
+    output.assert_stderr(2, &["lib/own.etcdrb:5: ", "exit 7"]);
     let page = fixture.runbook(&["show", "last", "--format", "markdown"]);
     assert!(page.stdout.contains("lib/own.etcdrb:5"), "{}", page.stdout);
 }

@@ -101,7 +101,7 @@ fn renews_expired_certificates() {
     let expired = "certificates of `etcd1`, `etcd2`, `etcd3` expired on 20";
     let text = status.stdout.replace("\n  ", " ");
     assert!(text.contains(expired), "{text}");
-    assert!(text.contains("repair starts with: rotate-certs"), "{text}");
+    assert!(text.contains("renews the certificates"), "{text}");
     cluster.succeeds(&rotate);
     assert_eq!(pids(), before);
 

@@ -34,7 +34,7 @@ fn variables_reach_kubectl_and_its_failure_is_no_outage() {
     output.assert_stderr(4, &["ansible_kubectl_contxt"]);
     let shown = output.stdout;
     assert!(
-        shown.contains("3 unknown") && shown.contains("(Unauthorized)"),
+        shown.contains("3 of 3 members couldn't be checked") && shown.contains("(Unauthorized)"),
         "{shown}"
     );
     let calls = fs::read_to_string(sandbox.path().join("calls")).unwrap();

@@ -111,7 +111,7 @@ fn status_reports_that_no_member_runs() {
     let sandbox = Sandbox::new();
     let output = sandbox.runbook(&["status", "-i", "local.inv"]);
     assert!(
-        output.stdout.contains("0 of 3 members healthy: NO QUORUM"),
+        output.stdout.contains("Writes fail: NO QUORUM (0 of 3"),
         "{}",
         output.stdout
     );

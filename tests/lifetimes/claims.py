@@ -17,8 +17,8 @@ from .system import PATIENCE, process_file, wait_until
 from .tally import Check, judged, skipped
 from .transcript import Violation
 
-HEALTHY = re.compile(r"^([1-9]) of \1 members healthy|^cluster now: \S+ ([1-9])/\2 healthy")
-HEALTH = re.compile(r"^(?:\d of \d members healthy|cluster now:).*", re.MULTILINE)
+HEALTHY = re.compile(r"^Writes work \(([1-9]) of \1 members healthy|^cluster now: \S+ ([1-9])/\2 healthy")
+HEALTH = re.compile(r"^(?:Writes |Whether writes |cluster now:).*", re.MULTILINE)
 USED_BACKUP = re.compile(r"using \S+/([^/\s]+)/snapshot\.db\.zst")
 # `repair` has no such line. It names the backup in its advice.
 ADVISED_BACKUP = re.compile(r"it restores the backup ([^\s;]+);(?:(?!it restores |\nDoes ).)*\nDoes +restores ", re.DOTALL)

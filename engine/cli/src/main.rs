@@ -31,7 +31,7 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use runbook_operations::context::{Context, Environment, exit};
 use runbook_operations::run::later_runs::commands_left;
-use runbook_report::next_steps;
+use runbook_report::screen;
 use runbook_world::{ASKPASS_VARIABLE, relay_question};
 
 use crate::args::ansible::with_home_paths;
@@ -86,7 +86,7 @@ fn run(cli: &Cli, environment: Environment) -> u8 {
         command::run(&cli.command, &context).unwrap_or_else(|failure| print_failure(&failure));
 
     let left = commands_left(&context);
-    eprint!("{}", next_steps::later_runs(&left, stderr_style()));
+    eprint!("{}", screen::later_runs(&left, stderr_style()));
     let code = exit::of_command(code, !left.is_empty());
     exit_line::note_later_runs(left);
     code

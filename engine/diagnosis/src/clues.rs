@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use runbook_model::facts::{LogLine, Speaker};
+use runbook_model::facts::{HostFacts, LogLine, Speaker};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::installation::Runtime;
 use runbook_model::units::age;
 use runbook_model::view::View;
 
-use crate::Cause;
 use crate::log::RECENT_S;
 use crate::supervisors::Supervisors;
+use crate::{Cause, Finding};
 
 /// Lines of each kind.
 const SHOWN: usize = 3;
@@ -26,10 +26,47 @@ const ROUTINE: [&str; 7] = [
 ];
 const DAY_S: i64 = 86_400;
 
-pub(crate) fn clues(spec: &MemberSpec, cause: Cause, view: &View) -> Vec<String> {
+/// Adds the clues to the evidence, and highlights the best one of each kind.
+pub(crate) fn add_clues(finding: &mut Finding, spec: &MemberSpec, view: &View) {
     let Some(facts) = view.facts(&spec.host) else {
-        return Vec::new();
+        return;
     };
+    let known = finding.evidence.concat();
+    let is_new = |clue: &String| {
+        clue.split_once(" ago: ")
+            .is_none_or(|(_, text)| !known.contains(text))
+    };
+    let supervisors = Supervisors { spec, facts };
+    let mut of_unit = distinct(supervisors.unit_complaints(), SHOWN);
+    of_unit.retain(is_new);
+
+    // The newest line of a unit that keeps failing only says that systemd has given up.
+    let exit = supervisors.last_exit().filter(is_new);
+    let best = match finding.cause {
+        Cause::UnitFails => of_unit.clone(),
+        _ => exit.or(of_unit.first().cloned()).into_iter().collect(),
+    };
+    finding.highlights.extend(best);
+    finding.highlights.extend(crate::container::state(facts));
+    finding.evidence.extend(of_unit);
+
+    for mut kind in other_clues(spec, facts, finding.cause, view) {
+        let was_quoted = kind.iter().any(|clue| !is_new(clue));
+        kind.retain(is_new);
+        if !was_quoted {
+            finding.highlights.extend(kind.first().cloned());
+        }
+        finding.evidence.extend(kind);
+    }
+}
+
+/// One list for each kind of clue.
+fn other_clues(
+    spec: &MemberSpec,
+    facts: &HostFacts,
+    cause: Cause,
+    view: &View,
+) -> Vec<Vec<String>> {
     let recent = |speaker| {
         facts
             .log
@@ -38,10 +75,10 @@ pub(crate) fn clues(spec: &MemberSpec, cause: Cause, view: &View) -> Vec<String>
             .rev()
             .filter(move |line| line.speaker == speaker && line.age_s <= RECENT_S)
     };
-    let mut all = distinct(Supervisors { spec, facts }.unit_complaints(), SHOWN);
+    let mut all = Vec::new();
     for speaker in [Speaker::Kubelet, Speaker::Kernel] {
         // Their earlier lines may be about trouble that is over.
-        all.extend(recent(speaker).next().map(quote));
+        all.push(recent(speaker).take(1).map(quote).collect());
     }
     // With these causes, etcd's log is about an earlier start, or is already quoted.
     if ![
@@ -60,9 +97,10 @@ pub(crate) fn clues(spec: &MemberSpec, cause: Cause, view: &View) -> Vec<String>
                 && (is_down || line.age_s <= RECENT_S)
                 && !is_routine(line)
         });
-        all.extend(distinct(lines, SHOWN));
+        all.push(distinct(lines, SHOWN));
     }
-    all.extend(differences(&spec.host, view).into_iter().take(SHOWN));
+    let differences = differences(&spec.host, view);
+    all.push(differences.into_iter().take(SHOWN).collect());
     let changed = facts
         .log
         .file_ages
@@ -73,7 +111,9 @@ pub(crate) fn clues(spec: &MemberSpec, cause: Cause, view: &View) -> Vec<String>
         .take(SHOWN)
         .map(|(age_s, path)| format!("{path} ({} ago)", age(*age_s)))
         .collect();
-    all.extend((!changed.is_empty()).then(|| format!("last changed: {}", changed.join(", "))));
+    if !changed.is_empty() {
+        all.push(vec![format!("last changed: {}", changed.join(", "))]);
+    }
     all
 }
 

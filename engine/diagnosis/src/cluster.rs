@@ -52,11 +52,13 @@ pub(crate) fn findings(view: &View) -> Vec<Finding> {
         .iter_mut()
         .find(|found| matches!(found.cause, Cause::Nospace | Cause::NearQuota))
     {
-        full.evidence.extend(
-            largest_prefixes(view)
-                .into_iter()
-                .chain(no_compaction(view)),
-        );
+        full.evidence.extend(largest_prefixes(view));
+        full.highlights.extend(largest_prefixes(view));
+        if let Some(hosts) = without_compaction(view) {
+            full.evidence.push(format!("it will fill up again unless a client compacts the history, as Kubernetes does: `{RETENTION}` isn't set on {hosts}"));
+            full.highlights
+                .push(format!("`{RETENTION}` isn't set on {hosts}"));
+        }
     }
     all.extend(behind_backup(view).or_else(|| unsettled_loss(view)));
     all.extend(expired_certificates(view));
@@ -190,7 +192,7 @@ fn largest_prefixes(view: &View) -> Option<String> {
 }
 
 /// Only the leader compacts, and any member may become the leader.
-fn no_compaction(view: &View) -> Option<String> {
+fn without_compaction(view: &View) -> Option<String> {
     let lacks_it = |host: &&HostName| {
         view.member_process(host).is_some_and(|process| {
             process.shows(RETENTION)
@@ -206,7 +208,7 @@ fn no_compaction(view: &View) -> Option<String> {
         .filter(lacks_it)
         .map(HostName::as_str)
         .collect();
-    (!hosts.is_empty()).then(|| format!("it will fill up again unless a client compacts the history, as Kubernetes does: `{RETENTION}` isn't set on {}", hosts.join(", ")))
+    (!hosts.is_empty()).then(|| hosts.join(", "))
 }
 
 /// The backup that has writes which the working cluster lacks, unless a restore has given them up.

@@ -11,12 +11,14 @@ use crate::Cause;
 use crate::remedy::{Doubt, Remedies, Remedy, names, owned};
 use crate::situation::{MemberState, Situation};
 
+pub const HOSTS_ARE_GONE: &str = "you confirm that the hosts which the run can't reach are off for good; writes that only they have are lost";
+
 /// What the operator accepts with `attested-dead`, for the voters that a new cluster leaves behind.
 pub(crate) fn risk_of_attesting(view: &View) -> &'static str {
     if listening_quorum(view).is_some() {
         "the voters that the inventory lacks still listen, so two clusters take writes unless you stop them"
     } else {
-        "you confirm that the hosts which the run can't reach are off for good; writes that only they have are lost"
+        HOSTS_ARE_GONE
     }
 }
 

@@ -209,6 +209,9 @@ pub struct Finding {
     pub summary: String,
     /// What was observed.
     pub evidence: Vec<String>,
+    /// What an operator would look at first. See [`Self::main_evidence`].
+    #[serde(skip)]
+    pub(crate) highlights: Vec<String>,
     /// What a person has to do, if no runbook can.
     pub task: Option<String>,
     /// A shell command that does the task, if root runs it on the host.
@@ -242,6 +245,7 @@ impl Finding {
             host: None,
             summary: summary.into(),
             evidence: Vec::new(),
+            highlights: Vec::new(),
             task: None,
             command: None,
             log_age_s: None,
@@ -251,8 +255,40 @@ impl Finding {
     }
 
     /// Whether its task comes before any run. A run may well end a symptom.
-    pub(crate) const fn is_obstacle(&self) -> bool {
+    pub const fn is_obstacle(&self) -> bool {
         self.task.is_some() && !self.cause.is_only_symptom()
+    }
+
+    /// The evidence that a screen shows without `-v`: the first line, and the highlights.
+    pub fn main_evidence(&self) -> Vec<&String> {
+        let first = match self.cause {
+            // The summary says all that the first line does.
+            Cause::Stopped | Cause::NoData | Cause::WaitsForQuorum | Cause::Nospace => 0,
+            // Each line is about another copy of the data.
+            Cause::DataDiffers | Cause::NotRestartable => self.evidence.len(),
+            _ => 1,
+        };
+        self.with_highlights(&self.evidence[..first.min(self.evidence.len())])
+    }
+
+    /// The evidence that a screen shows with `-v`.
+    pub fn all_evidence(&self) -> Vec<&String> {
+        self.with_highlights(&self.evidence)
+    }
+
+    fn with_highlights<'a>(&'a self, evidence: &'a [String]) -> Vec<&'a String> {
+        let mut lines: Vec<_> = evidence.iter().collect();
+        for highlight in &self.highlights {
+            if !lines.iter().any(|line| line.contains(highlight.as_str())) {
+                lines.push(highlight);
+            }
+        }
+        lines
+    }
+
+    /// Whether etcd has blamed the member's data, whatever a reading of that data shows.
+    pub const fn doubts_data(&self) -> bool {
+        matches!(self.hint, Some(Hint::DisputedData | Hint::FailedOnData))
     }
 
     pub(crate) fn on(mut self, host: &HostName) -> Self {
@@ -262,6 +298,17 @@ impl Finding {
 
     pub(crate) fn shown_by(mut self, evidence: impl IntoIterator<Item = String>) -> Self {
         self.evidence.extend(evidence);
+        self
+    }
+
+    /// For evidence that changes what an operator does, wherever it stands in the list.
+    pub(crate) fn clearly_shown_by(self, evidence: impl IntoIterator<Item = String>) -> Self {
+        let lines: Vec<_> = evidence.into_iter().collect();
+        self.shown_by(lines.clone()).highlight(lines)
+    }
+
+    pub(crate) fn highlight(mut self, lines: impl IntoIterator<Item = String>) -> Self {
+        self.highlights.extend(lines);
         self
     }
 

@@ -80,7 +80,7 @@ impl LastError {
     }
 
     /// The line, and what weighs for or against it.
-    fn evidence(&self) -> String {
+    pub fn evidence(&self) -> String {
         let text = &self.complaint.text;
         let when = match self.age_s {
             Some(age_s) => format!("{} ago", age(age_s.max(0))),
@@ -96,10 +96,18 @@ impl LastError {
     /// Adds the line to a finding. If that names no cause, `explain` may still know the line.
     pub fn support(&self, finding: Finding) -> Finding {
         let is_unexplained = finding.cause == Cause::Crashes && self.standing == Standing::Current;
-        let finding = finding.shown_by([self.evidence()]);
+        let is_best_clue = match self.standing {
+            Standing::Current => finding.cause.is_only_symptom(),
+            Standing::Old | Standing::Contradicted(_) => finding.cause == Cause::Crashes,
+        };
+        let finding = if is_best_clue {
+            finding.clearly_shown_by([self.evidence()])
+        } else {
+            finding.shown_by([self.evidence()])
+        };
         match explain::meaning(&self.complaint.text) {
             Some(meaning) if is_unexplained => {
-                finding.shown_by([format!("what that usually means: {meaning}")])
+                finding.clearly_shown_by([format!("what that usually means: {meaning}")])
             }
             Some(_) | None => finding,
         }

@@ -38,15 +38,16 @@ mod waiting;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use clues::public_settings;
+pub use dead_hosts::HOSTS_ARE_GONE;
 pub use finding::{Cause, Finding};
 pub use health::Health;
 pub use ladder::remedies;
 pub use pod::is_starting;
 pub use pod::rollout::pending_rollout;
-pub use rebuild::{DISCARD, pass_snapshot};
-pub use remedy::{Doubt, Override, Remedies, Remedy, Rival};
+pub use rebuild::{DISCARD, WRITES_SINCE_BACKUP, pass_snapshot};
+pub use remedy::{Doubt, Override, Remedies, Remedy, Rival, Unfit};
 pub use split_brain::{SplitBrain, split_brain};
-pub use unseen::not_checked;
+pub use unseen::{not_checked, unchecked_data};
 pub use waiting::obstacles;
 
 use runbook_model::cluster::MemberProbe;
@@ -150,6 +151,20 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
             .any(|known| (known.cause, &known.host) == (new.cause, &new.host))
     })
     .collect()
+}
+
+/// The members that won't start after a reboot, because their units are disabled. A run also disables
+/// a unit to keep its member from starting, so this only lists members that serve or are stopped.
+pub fn disabled_units<'a>(view: &'a View, findings: &[Finding]) -> Vec<&'a MemberSpec> {
+    let is_disabled = |spec: &&MemberSpec| {
+        let mut own = findings
+            .iter()
+            .filter(|found| found.host.as_ref() == Some(&spec.host));
+        let facts = view.facts(&spec.host);
+        own.all(|found| found.cause == Cause::Stopped)
+            && facts.is_some_and(|facts| Supervisors { spec, facts }.is_disabled())
+    };
+    view.specs.values().filter(is_disabled).collect()
 }
 
 /// See [`EvidenceQuestions::complaint_age_s`].

@@ -67,6 +67,12 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
         (_, Some(Err(error))) => return finding.with_task(error.help()),
         _ => return finding,
     };
+    // Kubernetes keeps reporting the last known state of a pod whose node has died.
+    if let Some(node) = pod.obstacles.iter().find(|found| found.is_about_node) {
+        return finding
+            .clearly_shown_by([node.what.clone()])
+            .with_task(&node.help);
+    }
     if cause.is_about_member()
         && let Some(locked) = waits_for_lock(spec, view)
     {
@@ -111,15 +117,18 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
         }
     };
     let finding = finding
-        .shown_by(
+        .clearly_shown_by(
             pod.message
                 .iter()
                 .map(|text| format!("Kubernetes says \"{text}\"")),
         )
         .shown_by(last_exit(pod, view.now));
     match &error {
-        Some(error) => error.support(finding),
-        None => finding.shown_by(distinct(log.lines.iter().rev(), LAST_LINES)),
+        Some(error) => error.support(finding).highlight([error.evidence()]),
+        None => finding
+            .highlight(last_exit(pod, view.now))
+            .shown_by(distinct(log.lines.iter().rev(), LAST_LINES))
+            .highlight(distinct(log.lines.iter().rev(), 1)),
     }
 }
 

@@ -30,6 +30,8 @@ pub const DISCARD: Override = (
     DISCARD_DATA,
     "writes that are only in the discarded data are lost",
 );
+/// So does the plan of a restore over a cluster that serves.
+pub const WRITES_SINCE_BACKUP: &str = "every write since the backup is lost";
 const WITH_HOLES: Override = (DISCARD_DATA, "you accept data that may lack writes");
 const BEHIND_ANOTHER: Override = (
     "behind-another",
@@ -409,7 +411,7 @@ fn restore(backup: &KnownBackup, view: &View) -> Remedy {
         "restores the backup {}; writes after revision {} are lost",
         backup.id, backup.revision
     );
-    let if_running = risk_of_running("every write since the backup is lost", view);
+    let if_running = risk_of_running(WRITES_SINCE_BACKUP, view);
     let job = Job::Restore {
         snapshot: (!backup.is_latest).then(|| backup.id.clone()),
         without: Vec::new(),

@@ -1,6 +1,6 @@
 //! A run of a shipped runbook that could repair what a diagnosis found.
 
-use runbook_model::advice::Job;
+use runbook_model::advice::{Job, Task};
 use runbook_model::data::{Kept, Stake};
 use runbook_model::guard::{Guard, Harm, hints};
 use runbook_model::host::HostName;
@@ -35,6 +35,23 @@ pub struct Remedy {
     /// Set if the operator may not want this run at all.
     #[serde(skip)]
     pub doubt: Option<Doubt>,
+}
+
+/// Why a remedy is no advice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unfit {
+    pub reason: String,
+    /// The same for a screen, without the runbook's variables.
+    pub on_screen: String,
+}
+
+impl From<String> for Unfit {
+    fn from(reason: String) -> Self {
+        Self {
+            on_screen: reason.clone(),
+            reason,
+        }
+    }
 }
 
 /// An override's name, and what the operator gives up with it.
@@ -76,7 +93,27 @@ pub enum Doubt {
 
 impl Doubt {
     /// What to do, for an operator who is given commands.
-    pub fn task(&self) -> String {
+    pub fn task(&self) -> Task {
+        let on_screen = match self {
+            Self::UnknownCause => {
+                "look for the cause on the hosts; nothing shows that the data is at fault"
+                    .to_owned()
+            }
+            Self::MayComeBack(hosts) => {
+                format!("bring {hosts} back if you can (recommended); that loses nothing")
+            }
+            Self::NotInInventory(members) => {
+                format!("add the host of {members} to the inventory (recommended), and try again")
+            }
+            Self::MayHaveLeft(_) | Self::MayStillServe(_) => return self.whole_task().into(),
+        };
+        Task {
+            text: self.whole_task(),
+            on_screen: Some(on_screen),
+        }
+    }
+
+    fn whole_task(&self) -> String {
         match self {
             Self::UnknownCause => {
                 "look for the cause on the hosts; nothing shows that the data is \
@@ -205,9 +242,9 @@ impl Remedy {
     ///
     /// # Errors
     /// Why it is no advice: a guard refuses the plan, or it would do nothing.
-    pub fn overrides_for(&self, plan: &Plan) -> Result<Vec<Override>, String> {
+    pub fn overrides_for(&self, plan: &Plan) -> Result<Vec<Override>, Unfit> {
         if let Some(reason) = &plan.converged {
-            return Err(format!("it would do nothing: {reason}"));
+            return Err(format!("it would do nothing: {reason}").into());
         }
         let mut needed = Vec::new();
         let mut refusals = Vec::new();
@@ -218,16 +255,15 @@ impl Remedy {
             match found {
                 Some(found) if needed.contains(found) => {}
                 Some(found) => needed.push(*found),
-                None => refusals.push(refusal(guard)),
+                None => refusals.push(guard),
             }
         }
-        refusals.dedup();
         if !refusals.is_empty() {
-            return Err(refusals.join("; "));
+            return Err(refused_by(&refusals));
         }
         // A start also waits for a member that its service manager is already starting.
         if !plan.has_changes() && !matches!(self.job, Job::Start { .. }) {
-            return Err("it would change nothing".to_owned());
+            return Err("it would change nothing".to_owned().into());
         }
 
         // A restore asks no more than its question, but here the operator hasn't chosen it.
@@ -281,12 +317,20 @@ impl Remedy {
     }
 }
 
-fn refusal(guard: &PlannedGuard) -> String {
-    let refused = format!("refused by {}: {}", guard.text, guard.verdict.headline());
-    match guard.verdict.help() {
+fn refused_by(guards: &[&PlannedGuard]) -> Unfit {
+    let why = |guard: &PlannedGuard| match guard.verdict.help() {
         // This run is the repair, so that help would be a circle.
-        Some(help) if help != hints::REPAIR => format!("{refused}; {help}"),
-        _ => refused,
+        Some(help) if help != hints::REPAIR => format!("{}; {help}", guard.verdict.headline()),
+        Some(_) | None => guard.verdict.headline().to_owned(),
+    };
+    let list = |line: &dyn Fn(&PlannedGuard) -> String| {
+        let mut lines: Vec<_> = guards.iter().map(|guard| line(guard)).collect();
+        lines.dedup();
+        lines.join("; ")
+    };
+    Unfit {
+        reason: list(&|guard| format!("refused by {}: {}", guard.text, why(guard))),
+        on_screen: list(&why),
     }
 }
 

@@ -108,6 +108,22 @@ impl<'a> Supervisors<'a> {
             })
     }
 
+    /// systemd's line with the exit status or signal, unless someone has stopped the unit since.
+    pub fn last_exit(&self) -> Option<String> {
+        let mut complaints = self.unit_complaints();
+        complaints
+            .find(|line| line.text.contains("process exited"))
+            .map(quote)
+    }
+
+    /// Whether the member has a systemd unit that won't start it after a reboot.
+    pub fn is_disabled(&self) -> bool {
+        let unit = self.facts.services.get(&self.spec.unit);
+        self.facts.has_systemd
+            && Runtime::of_service(self.facts, &self.spec.unit) == Runtime::Unit
+            && unit.is_some_and(|unit| !unit.sources.is_empty() && !unit.enabled)
+    }
+
     /// Whether the member is a static pod that no run has stopped.
     fn is_wanted_pod(&self) -> bool {
         match Runtime::of_service(self.facts, &self.spec.unit) {

@@ -15,25 +15,45 @@ use crate::{pod, split_brain};
 
 /// Each line has what wasn't checked, its hosts, and the reason.
 pub fn not_checked(view: &View) -> Vec<String> {
-    let mut hosts: BTreeMap<(&str, String), Vec<&str>> = BTreeMap::new();
+    let mut lines = by_host(view, |host| {
+        [gaps_in_health(host, view), gaps_in_data(host, view)].concat()
+    });
+    lines.extend(view.inspection.iter().flat_map(Inspection::unchecked));
+    lines.extend(gaps_in_cluster(view));
+    if let Some(Err(why)) = &view.largest_prefixes {
+        lines.push(format!("the largest prefixes: {why}"));
+    }
+    lines
+}
+
+/// The lines of [`not_checked`] that may hide newer data, other members, or the cause of a fault.
+pub fn unchecked_data(view: &View) -> Vec<String> {
+    let mut lines = by_host(view, |host| gaps_in_data(host, view));
+    lines.extend(gaps_in_cluster(view));
+    lines
+}
+
+/// What wasn't checked, and why.
+type Gap<'a> = (&'a str, String);
+
+fn by_host<'a>(view: &View, gaps_on: impl Fn(&HostName) -> Vec<Gap<'a>>) -> Vec<String> {
+    let mut hosts: BTreeMap<Gap<'a>, Vec<&str>> = BTreeMap::new();
     for host in view.specs.keys() {
-        for gap in gaps_on(host, view) {
+        for gap in gaps_on(host) {
             hosts.entry(gap).or_default().push(host.as_str());
         }
     }
-    let mut lines: Vec<_> = hosts
+    hosts
         .iter()
         .map(|((what, why), hosts)| format!("{what} on {}: {why}", hosts.join(", ")))
-        .collect();
+        .collect()
+}
 
-    lines.extend(view.inspection.iter().flat_map(Inspection::unchecked));
-    lines.extend(unchecked_copies(view));
+fn gaps_in_cluster(view: &View) -> Vec<String> {
+    let mut lines: Vec<_> = unchecked_copies(view).into_iter().collect();
     lines.extend(unseen_members(view));
     if let Some(why) = &view.votes.unchecked {
         lines.push(format!("whether each listed voter has a vote: {why}"));
-    }
-    if let Some(Err(why)) = &view.largest_prefixes {
-        lines.push(format!("the largest prefixes: {why}"));
     }
     lines
 }
@@ -50,7 +70,7 @@ fn unseen_members(view: &View) -> Option<String> {
     })
 }
 
-fn gaps_on<'a>(host: &HostName, view: &'a View) -> Vec<(&'a str, String)> {
+fn gaps_in_health<'a>(host: &HostName, view: &'a View) -> Vec<Gap<'a>> {
     let mut gaps = Vec::new();
     let mut add = |what, why: &str| gaps.push((what, why.to_owned()));
     for (what, why) in pod::not_checked(host, view) {
@@ -65,14 +85,23 @@ fn gaps_on<'a>(host: &HostName, view: &'a View) -> Vec<(&'a str, String)> {
             add("metrics", why);
         }
     }
+    if view
+        .facts(host)
+        .is_some_and(|facts| facts.log.lacks_journal)
+    {
+        add("the journal", "there is none, or it needs `--become`");
+    }
+    gaps
+}
+
+fn gaps_in_data(host: &HostName, view: &View) -> Vec<Gap<'static>> {
+    let mut gaps = Vec::new();
+    let mut add = |what, why: &str| gaps.push((what, why.to_owned()));
     if let Some(Err(why)) = view.indexes.get(host) {
         add("whether the WAL has lost its end", why);
     }
 
     if let Some(facts) = view.facts(host) {
-        if facts.log.lacks_journal {
-            add("the journal", "there is none, or it needs `--become`");
-        }
         if let Some(why) = split_brain::why_log_is_unread(host, view) {
             add("signs of a split brain in etcd's log", why);
         } else if let Some(why) = &facts.log.unread

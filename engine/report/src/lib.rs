@@ -5,8 +5,8 @@
 //! - [`run`] shows a run: live with [`run::LiveView`], line by line, and as a summary. All of them
 //!   read a [`run::Tracker`], which collects the run's events. Start reading there.
 //! - [`review`] creates the Markdown and HTML pages for plans and finished runs.
-//! - [`status`] shows the health of a cluster.
-//! - [`next_steps`] prints the last lines of a refusal, a failed run and a diagnosis.
+//! - [`status`] has the table of members, the JSON of `status`, and the advice for a cluster.
+//! - [`screen`] lays out a diagnosis, a refusal and a stopped run, all in the same way.
 //! - [`fleet`] shows many clusters at once.
 //! - [`rehearsal`] shows the times that a rehearsal measured.
 //! - [`text`] and [`style`] are shared by all: escaping, wrapping and colors.
@@ -17,11 +17,11 @@
 pub mod diagnostic;
 pub mod fleet;
 pub mod impact;
-pub mod next_steps;
 pub mod plan;
 pub mod rehearsal;
 pub mod review;
 pub mod run;
+pub mod screen;
 pub mod status;
 pub mod style;
 pub mod text;

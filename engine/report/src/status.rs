@@ -7,7 +7,6 @@ mod found;
 mod key_outcome;
 mod pods;
 mod question;
-mod screen;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -15,32 +14,30 @@ use std::collections::BTreeMap;
 use runbook_diagnosis::{Finding, not_checked, warnings};
 use runbook_model::cluster::{DEFAULT_QUOTA, MemberProbe, MemberStatus, SilentCause};
 use runbook_model::host::HostName;
-use runbook_model::quorum::{MAX_VOTERS, Quorum, quorum};
-use runbook_model::sight::why_cluster_is_unseen;
+use runbook_model::quorum::quorum;
 use runbook_model::units::bytes;
 use runbook_model::view::View;
 use serde_json::{Value, json};
 
-pub use self::advice::{Advice, AdvisedRun, Choice, findings_text, warnings_text};
+pub use self::advice::{Advice, AdvisedRun, Choice};
 pub use self::bundle::members_for_bundle;
 pub(crate) use self::certificates::SOON_S;
 pub use self::found::FoundCopy;
-pub use self::key_outcome::{KeyOutcome, sort_by_loss};
+pub use self::key_outcome::KeyOutcome;
 pub use self::question::{Answer, Question};
-pub use self::screen::{result_text, state_text};
 use crate::plan::host_list;
+use crate::review::Tone;
+use crate::screen::Entry;
 use crate::style::Style;
-use crate::text::{escape, wrap};
+use crate::text::escape;
 
-/// A table of members, followed by the quorum, the findings and other notes. The caller prints
-/// the `advice` afterward.
-pub fn table(view: &View, findings: &[Finding], advice: &Advice, style: Style) -> String {
-    let newest_index = newest_applied_index(view);
+/// The table of members.
+pub fn table(view: &View, style: Style) -> String {
     let rows: Vec<Vec<String>> = view
         .cluster
         .members
         .iter()
-        .map(|(host, probe)| row(host, probe, view, newest_index))
+        .map(|(host, probe)| row(host, probe, view))
         .collect();
     let mut hidden: Vec<usize> = Vec::new();
     let mut out = draw_table(&rows, &hidden);
@@ -54,26 +51,35 @@ pub fn table(view: &View, findings: &[Finding], advice: &Advice, style: Style) -
         hidden.push(column);
         out = draw_table(&rows, &hidden);
     }
-    out += &quorum_text(view, style);
-    out.extend(
-        view.is_empty_cluster()
-            .then_some("the cluster is empty: it has no keys\n"),
-    );
-    out.extend(pods::states(view).iter().map(|line| line.text(style)));
-    out += &findings_text(findings, advice, style);
-    out += &warnings_text(view, &warnings(view, findings), style);
-    let notes = [
-        certificates::explanations(view),
-        reported_errors(view),
-        versions::explanations(view),
-    ];
-    out.extend(notes.into_iter().flatten().map(|line| line.text(style)));
     out
 }
 
+/// What `status` says besides the findings and warnings. Without room, only the notes that may matter
+/// for a repair.
+pub(crate) fn side_notes(view: &View, has_room: bool) -> Vec<Entry> {
+    let mut notes = Vec::new();
+    if view.is_empty_cluster() {
+        notes.push(Entry::new(
+            Tone::Plain,
+            "the cluster is empty: it has no keys",
+        ));
+    }
+    if has_room {
+        notes.extend(pods::states(view));
+        notes.extend(certificates::explanations(view));
+    }
+    notes.extend(reported_errors(view));
+    notes.extend(versions::unfinished_changes(view));
+    if has_room {
+        notes.extend(versions::faults(view));
+    }
+    notes
+}
+
 /// The index of the most up-to-date member. The others lag behind it.
-fn newest_applied_index(view: &View) -> u64 {
-    let members = view.cluster.serving();
+fn newest_applied_index<'a>(
+    members: impl Iterator<Item = (&'a HostName, &'a MemberStatus)>,
+) -> u64 {
     let indexes = members.map(|(_, status)| status.raft_applied_index);
     indexes.max().unwrap_or(0)
 }
@@ -99,7 +105,17 @@ fn quota(host: &HostName, view: &View) -> u64 {
     view.quota(host).unwrap_or(DEFAULT_QUOTA)
 }
 
-fn row(host: &HostName, probe: &MemberProbe, view: &View, newest_index: u64) -> Vec<String> {
+/// The indexes of two clusters can't be compared, even if both have the same ID.
+fn lag(status: &MemberStatus, view: &View) -> u64 {
+    let is_peer = |other: &MemberStatus| {
+        other.cluster_id == status.cluster_id
+            && (!view.cluster.is_split() || other.leader == status.leader)
+    };
+    let peers = view.cluster.serving().filter(|(_, other)| is_peer(other));
+    newest_applied_index(peers).saturating_sub(status.raft_applied_index)
+}
+
+fn row(host: &HostName, probe: &MemberProbe, view: &View) -> Vec<String> {
     match probe {
         MemberProbe::Serving(s) => vec![
             escape(host.as_str()),
@@ -124,9 +140,7 @@ fn row(host: &HostName, probe: &MemberProbe, view: &View, newest_index: u64) -> 
                 s.db_size.unsigned_abs().saturating_mul(100) / quota(host, view).max(1)
             ),
             s.revision.to_string(),
-            newest_index
-                .saturating_sub(s.raft_applied_index)
-                .to_string(),
+            lag(s, view).to_string(),
             certificates::cell(host, view),
         ],
         MemberProbe::Silent { cause, .. } => {
@@ -179,68 +193,8 @@ const fn silent_state(cause: SilentCause) -> &'static str {
     }
 }
 
-/// A line below the table.
-enum StatusLine {
-    Good(String),
-    Note(String),
-    Bad(String),
-}
-
-impl StatusLine {
-    fn text(&self, style: Style) -> String {
-        let wrapped = |text: &str| wrap(text, style.width, "  ");
-        match self {
-            Self::Good(text) => format!("{}\n", style.good(wrapped(text))),
-            Self::Note(text) => format!("{}\n", wrapped(text)),
-            Self::Bad(text) => format!("{}\n", style.bad(wrapped(text))),
-        }
-    }
-}
-
-/// One line that says whether the cluster has quorum.
-pub fn quorum_text(view: &View, style: Style) -> String {
-    let line = if view.cluster.is_split() {
-        StatusLine::Bad(format!(
-            "members belong to DIFFERENT clusters: {}; quorum can't be determined",
-            escape(&view.cluster.hosts_by_cluster())
-        ))
-    } else if view.lacks_voters() {
-        StatusLine::Bad(
-            "quorum unknown: no member reports the member list; ask the other members, too"
-                .to_owned(),
-        )
-    } else if let Some(why) = why_cluster_is_unseen(view) {
-        StatusLine::Bad(escape(&why))
-    } else if view.has_stale_leader() {
-        StatusLine::Bad(
-            "quorum unknown: too few members are left, but one still reports a leader; ask again"
-                .to_owned(),
-        )
-    } else if view.quorum().holds() && !view.working_quorum().holds() {
-        let Quorum {
-            healthy, voters, ..
-        } = view.working_quorum();
-        StatusLine::Bad(format!(
-            "{healthy} of {voters} members healthy: there is a leader, but REQUESTS TIME OUT"
-        ))
-    } else if view.quorum().holds() && !view.votes.voteless.is_empty() {
-        let current = view.working_quorum();
-        StatusLine::Bad(format!(
-            "{} of {} voters healthy, and {} more listed WITHOUT A VOTE: quorum needs {}, {} may fail",
-            current.healthy,
-            current.voters,
-            view.votes.voteless.len(),
-            quorum(current.voters),
-            current.can_lose()
-        ))
-    } else {
-        quorum_line(view.working_quorum())
-    };
-    line.text(style)
-}
-
 /// Errors that members report of themselves, each once. Alarms and a missing leader are findings.
-fn reported_errors(view: &View) -> Vec<StatusLine> {
+fn reported_errors(view: &View) -> Vec<Entry> {
     let mut lines = Vec::new();
     let mut errors: BTreeMap<&str, Vec<&HostName>> = BTreeMap::new();
     for (host, status) in view.cluster.serving() {
@@ -251,53 +205,10 @@ fn reported_errors(view: &View) -> Vec<StatusLine> {
         }
     }
     for (error, names) in errors {
-        lines.push(StatusLine::Bad(format!(
-            "{} reports: {}",
-            host_list(&names),
-            escape(error)
-        )));
+        let text = format!("{} reports: {error}", host_list(&names));
+        lines.push(Entry::new(Tone::Bad, text));
     }
     lines
-}
-
-fn quorum_line(current: Quorum) -> StatusLine {
-    let needed = quorum(current.voters);
-    let unknown = match current.unknown {
-        0 => String::new(),
-        n => format!(", {n} unknown"),
-    };
-    let of = format!(
-        "{} of {} members healthy{unknown}",
-        current.healthy, current.voters
-    );
-    if current.voters == 0 {
-        StatusLine::Bad("no members".to_owned())
-    } else if current.is_lost() {
-        StatusLine::Bad(format!("{of}: NO QUORUM, {needed} needed; writes fail"))
-    } else if !current.holds() {
-        StatusLine::Bad(format!(
-            "{of}: quorum unknown ({needed} needed), too few members could be checked"
-        ))
-    } else if current.healthy == current.voters {
-        StatusLine::Good(format!(
-            "{of}: quorum needs {needed}, {} may fail{}",
-            current.can_lose(),
-            match current.voters {
-                n if n > MAX_VOTERS =>
-                    "; more than seven members make writes slower, not the cluster safer",
-                n if n.is_multiple_of(2) =>
-                    "; one fewer member would tolerate just as many failures",
-                _ => "",
-            }
-        ))
-    } else {
-        let more = match (current.can_lose(), current.unknown) {
-            (0, 0) => ", but no more members may fail".to_owned(),
-            (0, _) => String::new(),
-            (n, _) => format!(", {n} more may fail"),
-        };
-        StatusLine::Note(format!("{of}: has quorum ({needed} needed){more}"))
-    }
 }
 
 /// IDs are shown both as numbers, as in etcdctl, and as hex strings, which JSON parsers don't
@@ -305,7 +216,7 @@ fn quorum_line(current: Quorum) -> StatusLine {
 pub fn to_json(view: &View, findings: &[Finding]) -> Value {
     let current = view.working_quorum();
     let holds = view.has_working_quorum();
-    let newest_index = newest_applied_index(view);
+    let newest_index = newest_applied_index(view.cluster.serving());
     let members: Vec<Value> = view
         .cluster
         .members

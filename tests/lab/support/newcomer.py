@@ -38,12 +38,11 @@ class Newcomer:
         return self.follow(f"runbook repair -i {self.lab.address(host[4:])}, {self.login}")
 
     def follow(self, command):
-        """Pastes each last line that has a command. Returns the last output, without line breaks."""
+        """Pastes each recommended command. Returns the last output, without line breaks."""
         for _ in range(MOST_COMMANDS):
             text = self.type(command)
-            label, _, command = text.splitlines()[-1].partition(" ")
-            # A choice only ends a screen if it is the recommended run, and needs an override.
-            if label != "next:" and not (label == "choice:" and "runbook repair " in command):
+            label, _, command = recommendation(text).partition(" ")
+            if label not in ("next:", "choice:"):
                 break
         return " ".join(text.split())
 
@@ -64,6 +63,15 @@ class Newcomer:
                     run.stdin.write(answer(visible(screens[-1])).encode() + b"\n")
                     screens.append(b"")
         return run.returncode, [visible(raw) for raw in screens]
+
+
+def recommendation(screen: str) -> str:
+    """The command or task that a screen recommends, with its label. Empty if there is none."""
+    commands = re.findall(r"^(?:next: |choice: runbook repair .*--override ).*", screen, re.MULTILINE)
+    tasks = [" ".join(task.split()) for task in re.findall(r"^to do: .*(?:\n .*)*", screen, re.MULTILINE)]
+    # A repair that needs an override is the recommended run, unless waiting is better.
+    better = [task for task in tasks if "(recommended)" in task and not any(line.startswith("next: ") for line in commands)]
+    return (better or commands or tasks or [""])[-1]
 
 
 def visible(raw):

@@ -6,19 +6,15 @@ import shlex
 
 from damage import QUICK
 from measure import until
-from newcomer import Newcomer
+from newcomer import Newcomer, recommendation
 from on_call import TASKS
 from scenario import Lab, fact
 
 MOST_STEPS = 4
 
 
-def last_line(screen: str) -> str:
-    return re.sub(r"\n +", " ", screen).strip().splitlines()[-1]
-
-
 class Reader:
-    """Does what the last lines of a screen say."""
+    """Does what a screen recommends."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab, self.shell = lab, Newcomer(lab)
@@ -51,8 +47,8 @@ class Reader:
             code, screen = self.runbook(f"exec {request}")
             if code == 0:
                 return fact("the job is done", True)
-            advice = re.findall(r"^(?:cause|to do|next): .*", screen, re.MULTILINE)
-            fact("the screen has at most one `next:`, at its end", not re.search(r"^next: .*\n.", screen, re.MULTILINE), screen)
+            advice = re.findall(r"^(?:  \S|to do: |next: ).*", screen, re.MULTILINE)
+            fact("the screen has at most one `next:`", len(re.findall(r"^next: ", screen, re.MULTILINE)) <= 1, screen)
             fact("the advice is new", tuple(advice) not in seen, self.story)
             if tuple(advice) in seen:
                 return None
@@ -68,6 +64,6 @@ class Reader:
     def repair_the_rest(self) -> None:
         """Some jobs work despite a fault. `status` then has the way to a healthy cluster."""
         _, screen = self.runbook("status")
-        if last_line(screen).startswith(("next: ", "choice: runbook repair ")):
-            code, said = self.type(last_line(screen).partition(" ")[2])
+        if recommendation(screen).startswith(("next: ", "choice: runbook repair ")):
+            code, said = self.type(recommendation(screen).partition(" ")[2])
             fact("the command of `status` works", code == 0, screen + said)

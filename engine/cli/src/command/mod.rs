@@ -184,6 +184,13 @@ impl Command {
             Self::Repair(args) => args.view(),
             Self::Resume(args) => args.run.view(),
             Self::Rollback(args) => args.run.view(),
+            Self::Plan(args) => (args.common.0.as_ref())
+                .map(|common| common.view(ProgressFormat::default()))
+                .unwrap_or_default(),
+            Self::Status(args) => ViewOptions {
+                verbose: args.cluster.connection.verbose,
+                ..ViewOptions::default()
+            },
             _ => ViewOptions::default(),
         }
     }

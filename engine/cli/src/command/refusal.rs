@@ -1,18 +1,24 @@
-//! Ends the screen of a refused request with the way forward.
+//! Shows why a request is refused, and the way forward.
 
+use runbook_diagnosis::advice::WayForward;
 use runbook_model::advice::Offer;
 use runbook_model::advice::command::Command;
+use runbook_model::plan::Plan;
 use runbook_operations::context::{Context, Failure};
-use runbook_operations::health::refusal::{Obstacle, next_steps};
+use runbook_operations::health::refusal::{Obstacle, way_forward};
 use runbook_operations::inputs::request::RunbookRequest;
 use runbook_operations::plan::obstacles::hide_offers;
-
+use runbook_report::screen::Screen;
+use runbook_report::style::Style;
 use runbook_report::text::escape;
+use runbook_text::url::mask_passwords;
 
 use super::CommandResult;
 use crate::ui::exit_line;
 use crate::ui::input::{can_ask, read_yes};
-use crate::ui::output::{print_failure, stderr_style};
+use crate::ui::output::{
+    describe_failure, note_failure, print, print_failure, stderr_style, stdout_style, write_stderr,
+};
 
 pub struct Refusals<'a> {
     pub request: &'a RunbookRequest,
@@ -22,28 +28,63 @@ pub struct Refusals<'a> {
 }
 
 impl Refusals<'_> {
-    /// A refusal is shown at once, because finding the way forward takes further plans.
     pub fn advise_on(&self, work: impl FnOnce() -> CommandResult) -> CommandResult {
-        match work() {
-            Err(mut failure) if failure.obstacles.iter().any(Obstacle::has_lead) => {
-                hide_offers(&mut failure);
-                let code = print_failure(&failure);
-                self.advise(&failure.obstacles);
-                Ok(code)
-            }
-            result => result,
+        let mut failure = match work() {
+            Err(failure) if failure.obstacles.iter().any(Obstacle::has_lead) => failure,
+            result => return result,
+        };
+        if failure.is_refusal() {
+            note_failure(&failure);
+        } else {
+            hide_offers(&mut failure);
+            print_failure(&failure);
         }
+        self.show(&failure.obstacles, stderr_style(), &|text| {
+            write_stderr(text);
+            Ok(())
+        })?;
+        Ok(failure.code)
     }
 
-    pub fn advise(&self, obstacles: &[Obstacle]) {
+    /// Whether this screen takes the place of the plan. Its steps only matter if they could still run.
+    pub fn replaces(&self, plan: &Plan) -> bool {
+        let mut refusing = plan.requires.iter().filter(|guard| guard.refuses());
+        !self.is_verbose() && refusing.any(|guard| guard.override_name.is_none())
+    }
+
+    /// For a plan that is only shown. Like that plan, the reasons go to standard output.
+    pub fn advise(&self, obstacles: &[Obstacle]) -> Result<(), Failure> {
+        self.show(obstacles, stdout_style(), &print)
+    }
+
+    fn is_verbose(&self) -> bool {
+        self.context.is_verbose()
+    }
+
+    /// The first line is shown at once, because finding the way forward takes further plans.
+    fn show(
+        &self,
+        obstacles: &[Obstacle],
+        style: Style,
+        write: &dyn Fn(&str) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let screen = |way, style| Screen::for_refusal(obstacles, way, style, self.is_verbose());
+        let unknown = WayForward::default();
+        write(&screen(&unknown, style).state())?;
+
+        let mut way = WayForward::default();
         if obstacles.iter().any(Obstacle::has_lead) {
-            let steps = next_steps(obstacles, self.request, self.command.clone(), self.context);
-            eprint!(
-                "{}",
-                runbook_report::next_steps::text(&steps, stderr_style())
-            );
-            exit_line::note_next_steps(steps);
+            way = way_forward(obstacles, self.request, self.command.clone(), self.context);
+            exit_line::note_next_steps(way.steps.clone());
         }
+        write(&mask_passwords(
+            &screen(&way, style).without_state().situation(),
+        ))?;
+        let advice = screen(&way, stderr_style()).advice();
+        if !advice.is_empty() {
+            write_stderr(&mask_passwords(&format!("\n{advice}")));
+        }
+        Ok(())
     }
 }
 
@@ -77,7 +118,9 @@ pub fn ask_to_accept(failure: &Failure, request: &RunbookRequest) -> Option<Runb
         .reason
         .get_or_insert_with(|| "accepted at the prompt".to_owned());
 
-    // A plan has shown the reasons of its guards, but an error has no plan.
+    if failure.is_refusal() {
+        write_stderr(&describe_failure(failure, 0));
+    }
     for error in obstacles.iter().filter(|obstacle| obstacle.guard.is_none()) {
         eprintln!("{}", escape(&error.reason));
     }

@@ -2,9 +2,8 @@
 
 use clap::Args;
 use runbook_diagnosis::not_checked;
-use runbook_model::advice::Job;
-use runbook_model::advice::Suggestion;
 use runbook_model::advice::command::EXEC;
+use runbook_model::advice::{Job, NextSteps, Suggestion};
 use runbook_model::plan::EMBEDDED;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::health::advice::{Allowed, advise};
@@ -14,9 +13,8 @@ use runbook_operations::plan::real_hosts::PlannedRun;
 use runbook_operations::run::repair::Repair;
 use runbook_report::diagnostic::render;
 use runbook_report::plan::{PlanDocument, brief, human};
-use runbook_report::status::{
-    Advice, Answer, Question, findings_text, quorum_text, result_text, state_text, warnings_text,
-};
+use runbook_report::screen::{Diagnosed, Screen, result_text};
+use runbook_report::status::{Advice, Answer, Question};
 use runbook_report::text::{escape, wrap};
 use serde_json::{Value, json};
 
@@ -101,11 +99,11 @@ impl RepairArgs {
     }
 
     /// Says why the repair stops, and then what to do next.
-    fn stop(&self, failure: &Failure, advice: &Advice) -> CommandResult {
+    fn stop(&self, failure: &Failure, screen: &Screen) -> CommandResult {
         for report in &failure.reports {
             eprint!("{}", render(report.as_ref(), stderr_style()));
         }
-        self.say(&advice.last_lines(stdout_style()))?;
+        self.say(&screen.advice())?;
         Ok(failure.code)
     }
 
@@ -158,7 +156,7 @@ fn repeat(
         if examination.findings.is_empty() {
             return finish(args, &examination, repair, report, context);
         }
-        let (mut advice, next) = repair.advise(&examination);
+        let (advice, next) = repair.advise(&examination);
         if !args.dry_run && repair.borrow_ca(&advice, &examination, args.yes)? {
             continue;
         }
@@ -176,21 +174,15 @@ fn repeat(
         } else {
             None
         };
-        args.say(&situation(
-            args,
-            &examination,
-            repair,
-            &advice,
-            can_ask && (next.is_ok() || question.is_some()),
-        ))?;
+        let mut screen = screen(args, &examination, repair, &advice);
+        args.say(&screen.situation())?;
         let next = match (next, question) {
             (Ok(next), _) => next,
-            (Err(failure), None) => return args.stop(&failure, &advice),
+            (Err(failure), None) => return args.stop(&failure, &screen),
             (Err(failure), Some(question)) => {
                 let Some((answer, reason)) = context.ask_until_interrupted(|| choose(question))?
                 else {
-                    args.say(&advice.commands(style))?;
-                    return args.stop(&failure, &advice);
+                    return args.stop(&failure, &screen);
                 };
                 match repair.choose(&examination, answer, reason)? {
                     Some(next) => next,
@@ -207,16 +199,16 @@ fn repeat(
         args.say(&format!("\n{shown}"))?;
         if args.dry_run {
             report["plan"] = json!(PlanDocument::of(plan));
-            args.say(&advice.last_lines(style))?;
+            keep_only_command(screen.steps_mut(), &advice);
+            args.say(&screen.advice())?;
             return Ok(exit::OK);
         }
         if !args.yes && !can_ask {
-            advice.steps.next = advice.steps.next.map(Suggestion::confirmed);
+            keep_only_command(screen.steps_mut(), &advice);
+            screen.steps_mut().confirm();
             let why = "a repair needs confirmation, but there is no terminal to ask on";
-            return args.stop(
-                &Failure::usage(why, "read the plan, then pass --yes"),
-                &advice,
-            );
+            let failure = Failure::usage(why, "read the plan, then pass --yes");
+            return args.stop(&failure, &screen);
         }
         let is_confirmed = args.yes || confirm(&next.planned, context)?;
         if let Some(end) = repair.start(next, is_confirmed)? {
@@ -235,29 +227,33 @@ fn record_state(examination: &Examination, repair: &Repair<'_>, report: &mut Val
     report["advice"] = Value::Null;
 }
 
-/// An operator who is about to be asked needs no commands.
-fn situation(
+fn screen(
     args: &RepairArgs,
     examination: &Examination,
     repair: &Repair<'_>,
     advice: &Advice,
-    is_asked: bool,
-) -> String {
-    let (Examination { view, findings, .. }, style) = (examination, stdout_style());
-    let warnings = warnings_text(view, &repair.warnings(examination), style);
-    if args.is_verbose() {
-        return quorum_text(view, style)
-            + &findings_text(findings, advice, style)
-            + &warnings
-            + &advice.explanation(style);
-    }
-    let has_run = advice.run.is_some() || (is_asked && advice.doubt.is_none());
-    let rest = if is_asked {
-        advice.copies(style)
-    } else {
-        advice.commands(style)
+) -> Screen {
+    let diagnosed = Diagnosed {
+        view: &examination.view,
+        findings: &examination.findings,
+        warnings: &repair.warnings(examination),
+        advice,
     };
-    state_text(view, findings, has_run, style) + &warnings + &rest
+    Screen::for_cluster(diagnosed, stdout_style(), args.is_verbose())
+}
+
+/// For the lines below a plan, which has said what its run costs. Overrides that the run needs were
+/// given, so the operator has already decided.
+fn keep_only_command(steps: &mut NextSteps, advice: &Advice) {
+    let is_decided = (advice.run.as_ref()).is_some_and(|run| !run.overrides.is_empty());
+    if is_decided && steps.next.is_none() && !steps.choices.is_empty() {
+        let doubt = advice.task.as_ref();
+        steps.tasks.retain(|task| Some(&task.text) != doubt);
+        steps.next = Some(steps.choices.remove(0));
+    }
+    if let Some(next) = &mut steps.next {
+        next.effect = None;
+    }
 }
 
 /// The answer and its reason. None if the operator stops.
@@ -330,16 +326,14 @@ fn finish(
         && advice.choices.is_empty()
         && advice.steps.next.is_none()
         && advice.procedure.is_none();
-    args.say(
-        &[
-            findings_text(findings, &advice, style),
-            warnings_text(view, &repair.warnings(examination), style),
-            result_text(view, trial, is_untouched, style),
-            last_word,
-            advice.text(style),
-        ]
-        .concat(),
-    )?;
+    let voters_before = if is_untouched {
+        None
+    } else {
+        repair.voters_before
+    };
+    let screen = screen(args, examination, repair, &advice).without_state();
+    let result = result_text(view, trial, voters_before, style);
+    args.say(&(screen.situation() + &result + &last_word + &screen.advice()))?;
     if examination.has_snapshot()
         && repair.runs.is_empty()
         && advice.steps.next.is_none()

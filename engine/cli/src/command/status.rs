@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use runbook_diagnosis::advice::stopped_run;
-use runbook_diagnosis::{Cause, Health};
+use runbook_diagnosis::{Cause, Health, warnings};
 use runbook_model::advice::command::EXEC;
 use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::units::age;
@@ -16,17 +15,15 @@ use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::health::advice::advise;
 use runbook_operations::health::examination::{Depth, Examination, examine};
 use runbook_operations::health::leftovers::{self, Leftover};
-use runbook_operations::inputs::request::ClusterRequest;
 use runbook_pki::layout::Layout;
+use runbook_report::screen::{Diagnosed, Screen};
 use runbook_report::status::{members_for_bundle, table, to_json};
-use runbook_report::text::escape;
 use runbook_text::file::replace;
 
 use super::CommandResult;
 use crate::args::ClusterArgs;
 use crate::args::fleet::FleetArgs;
 use crate::args::stateful_set::StatefulSetArgs;
-use crate::ui::notices::describe_unfinished;
 use crate::ui::output::{print, print_json, stdout_style};
 
 #[derive(Args, Clone, Debug)]
@@ -127,13 +124,7 @@ pub(super) fn show(
     format: StatusFormat,
     context: &Context,
 ) -> CommandResult {
-    let Examination {
-        view,
-        findings,
-        backups,
-        cluster,
-        ..
-    } = examination;
+    let Examination { view, findings, .. } = examination;
     match format {
         StatusFormat::Json => print_json(&json(
             examination,
@@ -141,33 +132,48 @@ pub(super) fn show(
             context,
         ))?,
         StatusFormat::Table => {
-            let advice = advise(examination, context);
-            print(&table(view, findings, &advice, stdout_style()))?;
-            // A lock is one of the findings.
-            match stopped_run(view) {
-                Some(run) if findings.is_empty() => {
-                    print(&describe_unfinished(run, stdout_style()))?
-                }
-                // Its commands are part of the advice.
-                Some(run) => print(&(stdout_style().warn(escape(&run.describe())) + "\n"))?,
-                None => {}
-            }
-            if let Some(status) = backups {
-                let can_take_one = view.cluster.serving().next().is_some() && findings.is_empty();
-                print(&backup_warning(
-                    cluster,
-                    status,
-                    view.now,
-                    can_take_one,
-                    context,
-                ))?;
-            }
-            print(&leftover_warning(&leftovers::find(examination, context)?))?;
-            print(&advice.text(stdout_style()))?;
+            let text = screen(examination, context)?.text();
+            print(&(table(view, stdout_style()) + &text))?;
         }
         StatusFormat::Prometheus => print(&samples(examination, context).text())?,
     }
     Ok(exit::of_health(Health::new(view, findings)))
+}
+
+fn screen(examination: &Examination, context: &Context) -> Result<Screen, Failure> {
+    let Examination {
+        view,
+        findings,
+        backups,
+        cluster,
+        ..
+    } = examination;
+    let diagnosed = Diagnosed {
+        view,
+        findings,
+        warnings: &warnings(view, findings),
+        advice: &advise(examination, context),
+    };
+    let mut screen = Screen::for_cluster(diagnosed, stdout_style(), context.is_verbose());
+    screen.add_side_notes(view, findings);
+
+    // If the backups can't be read, the advice was chosen without them.
+    let has_room = screen.has_room(findings);
+    if let Some(status) = backups
+        && (has_room || status.unreadable.is_some())
+        && let problems @ [_, ..] = &backup_problems(status, view.now)[..]
+    {
+        let mut help = Vec::new();
+        if findings.is_empty() && status.unreadable.is_none() {
+            let command = EXEC.on(cluster.flags(context)).operand("backup.etcdrb");
+            help.push(format!("`{command}` takes one"));
+        }
+        screen.warn(problems.join("; "), help);
+    }
+    if has_room {
+        warn_of_leftovers(&mut screen, &leftovers::find(examination, context)?);
+    }
+    Ok(screen)
 }
 
 fn json(examination: &Examination, leftovers: &[Leftover], context: &Context) -> serde_json::Value {
@@ -182,16 +188,20 @@ fn json(examination: &Examination, leftovers: &[Leftover], context: &Context) ->
 
 const LEFTOVERS: &str = "earlier runs have left unencrypted snapshots";
 
-fn leftover_warning(leftovers: &[Leftover]) -> String {
+fn warn_of_leftovers(screen: &mut Screen, leftovers: &[Leftover]) {
     if leftovers.is_empty() {
-        return String::new();
+        return;
     }
-    let mut lines = vec![format!("{LEFTOVERS}, which no unfinished run needs:")];
-    lines.extend(leftovers.iter().map(|file| {
+    let place = |file: &Leftover| {
         let host = file.host.as_ref().map_or("control node", HostName::as_str);
-        escape(&format!("  {host}: {}", file.path))
-    }));
-    lines.join("\n") + "\n  delete them once the cluster has all of its data, and a newer backup\n"
+        format!("{host}: {}", file.path)
+    };
+    let mut details: Vec<_> = leftovers.iter().map(place).collect();
+    details.push("delete them once the cluster has all of its data, and a newer backup".to_owned());
+    screen.warn(
+        format!("{LEFTOVERS}, which no unfinished run needs:"),
+        details,
+    );
 }
 
 fn samples(examination: &Examination, context: &Context) -> StatusSamples {
@@ -203,37 +213,23 @@ fn samples(examination: &Examination, context: &Context) -> StatusSamples {
 }
 
 /// Empty if the newest backup is recent enough, and none has failed since.
-fn backup_problems(status: &BackupStatus, now: i64) -> String {
-    let mut what = match (&status.unreadable, status.newest_at) {
-        (Some(why), _) => format!("the backups can't be read: {}\n", escape(why)),
-        (_, Some(0)) => "there is no backup\n".to_owned(),
-        (_, Some(at)) if now - at > BACKUP_AGE_LIMIT_S => {
-            format!("the newest backup is {} old\n", age(now - at))
+fn backup_problems(status: &BackupStatus, now: i64) -> Vec<String> {
+    let mut problems = Vec::new();
+    match (&status.unreadable, status.newest_at) {
+        (Some(why), _) => problems.push(format!("the backups can't be read: {why}")),
+        (None, Some(0)) => problems.push("there is no backup".to_owned()),
+        (None, Some(at)) if now - at > BACKUP_AGE_LIMIT_S => {
+            problems.push(format!("the newest backup is {} old", age(now - at)));
         }
-        _ => String::new(),
-    };
+        (None, _) => {}
+    }
     if let LastAttempt::FailedAt(at) = status.last_attempt {
-        what += &format!(
-            "the last attempt to take a backup failed {} ago\n",
-            age(now - at)
-        );
+        let ago = age(now - at);
+        problems.push(format!(
+            "the last attempt to take a backup failed {ago} ago"
+        ));
     }
-    what
-}
-
-fn backup_warning(
-    cluster: &ClusterRequest,
-    status: &BackupStatus,
-    now: i64,
-    can_take_one: bool,
-    context: &Context,
-) -> String {
-    let what = backup_problems(status, now);
-    if what.is_empty() || !can_take_one || status.unreadable.is_some() {
-        return what;
-    }
-    let command = EXEC.on(cluster.flags(context)).operand("backup.etcdrb");
-    format!("{what}  `{command}` takes one\n")
+    problems
 }
 
 /// The client certificates, by cluster, if they are readable.

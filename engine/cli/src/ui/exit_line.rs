@@ -4,7 +4,7 @@
 
 use std::sync::Mutex;
 
-use runbook_model::advice::{NextSteps, Suggestion};
+use runbook_model::advice::{NextSteps, Suggestion, Task};
 use runbook_model::event::RunEnd;
 use runbook_model::guard::Verdict;
 use runbook_model::plan::Plan;
@@ -97,7 +97,7 @@ pub(super) fn note_refused_plan(plan: &Plan) {
             exit.refused_by.push(refusal(&guard.text, &guard.verdict));
             // A diagnosis may replace this with better advice.
             let help = guard.verdict.help().or(guard.otherwise.as_deref());
-            exit.steps.tasks.extend(help.map(str::to_owned));
+            exit.steps.tasks.extend(help.map(Task::from));
         });
     }
 }
@@ -111,13 +111,13 @@ pub fn note_error(message: String, help: Option<String>) {
     update(|exit| {
         exit.error = Some(message);
         if !exit.steps.has_way() {
-            exit.steps.tasks.extend(help);
+            exit.steps.tasks.extend(help.map(Task::from));
         }
     });
 }
 
 pub(super) fn note_task(task: &str) {
-    update(|exit| exit.steps.tasks.push(task.to_owned()));
+    update(|exit| exit.steps.tasks.push(task.into()));
 }
 
 pub fn note_next_steps(steps: NextSteps) {
@@ -155,7 +155,7 @@ pub fn finish(code: u8) {
     // A program would run `next` without reading it, and an override needs a person's decision.
     let next = exit.steps.next.iter().find(|next| !next.has_override());
     let tasks = exit.steps.tasks.iter();
-    let to_do: Vec<_> = tasks.map(|task| mask_passwords(task)).collect();
+    let to_do: Vec<_> = tasks.map(|task| mask_passwords(&task.text)).collect();
     let mut line = exit.held.unwrap_or_else(|| {
         let now_ms = jiff::Timestamp::now().as_millisecond();
         json!({ "at_ms": now_ms, "event": { "event": "exited" } })

@@ -5,7 +5,7 @@ use runbook_operations::context::Notice;
 use runbook_operations::inputs::plan_file::timestamp;
 use runbook_plan::{Drift, DriftLocation};
 use runbook_report::diagnostic::render;
-use runbook_report::plan::{human, preamble, refused};
+use runbook_report::plan::{human, preamble};
 use runbook_report::style::Style;
 use runbook_report::text::{escape, escape_lines, wrap};
 
@@ -30,8 +30,9 @@ pub fn describe(notice: Notice<'_>, view: ViewOptions, style: Style) -> String {
         }
         Notice::Diagnostic(diagnostic) => render(diagnostic, style),
         Notice::Unfinished(run) => describe_unfinished(run, style),
-        Notice::Refused(plan) => refused(plan, style),
-        Notice::RefusedInFleet(_) | Notice::LaterRun => String::new(),
+        Notice::Refused(plan) if view.verbose > 0 => human(plan, style, view.detail()) + "\n",
+        // The failure has the screen of a refusal.
+        Notice::Refused(_) | Notice::RefusedInFleet(_) | Notice::LaterRun => String::new(),
         Notice::NothingToDo(reason) => format!("{} {reason}\n", style.good("Nothing to do:")),
         Notice::Starting { plan, .. } if view.format == ProgressFormat::Human => {
             human(plan, style, view.detail()) + "\n"

@@ -1,14 +1,13 @@
 //! How the work on each cluster has ended, and one table and exit code for all of them.
 
 use runbook_operations::context::{Failure, Outcome, exit, summary_of};
-use runbook_report::diagnostic::render;
 use runbook_report::fleet::{Row, table};
 use runbook_report::review::Tone;
 use runbook_report::text::{escape, indent};
 use serde_json::{Value as Json, json};
 
 use super::notices::with_cluster_name;
-use super::output::{print, print_json, stderr_style, stdout_style};
+use super::output::{describe_failure, print, print_json, stderr_style, stdout_style};
 
 /// Passes on a cluster's warnings.
 pub fn print_transcript<T>(outcome: &Outcome<T>) {
@@ -19,9 +18,7 @@ pub fn print_transcript<T>(outcome: &Outcome<T>) {
 pub fn print_details<T>(outcome: &Outcome<T>) {
     let mut text = outcome.transcript.clone();
     let failure = outcome.result.as_ref().err();
-    for report in failure.iter().flat_map(|f| &f.reports).take(3) {
-        text += &render(report.as_ref(), stderr_style());
-    }
+    text.extend(failure.map(|failure| describe_failure(failure, 3)));
     let name = stderr_style().bold(escape(&outcome.name));
     eprint!("{name}:\n{}", indent(text.trim_start_matches('\n'), "  "));
 }

@@ -3,10 +3,13 @@
 use std::io::{IsTerminal as _, Write};
 use std::sync::{Arc, Mutex, OnceLock};
 
+use runbook_diagnosis::advice::WayForward;
 use runbook_operations::context::threads::lock;
 use runbook_operations::context::{Failure, summary_of};
 use runbook_report::diagnostic::render;
+use runbook_report::screen::Screen;
 use runbook_report::style::Style;
+use runbook_text::url::mask_passwords;
 
 use super::exit_line;
 use super::ticker::erase_line;
@@ -85,16 +88,29 @@ impl Sink {
 pub fn print_failure(failure: &Failure) -> u8 {
     // Further errors usually have the same cause.
     const MAX_REPORTS: usize = 20;
-    let help = failure.reports.first().and_then(|report| report.help());
-    exit_line::note_error(summary_of(failure), help.map(|help| help.to_string()));
-
-    for report in failure.reports.iter().take(MAX_REPORTS) {
-        // A report may quote a line of the inventory.
-        let text = render(report.as_ref(), stderr_style());
-        eprint!("{}", runbook_text::url::mask_passwords(&text));
-    }
+    note_failure(failure);
+    write_stderr(&describe_failure(failure, MAX_REPORTS));
     if let more @ 1.. = failure.reports.len().saturating_sub(MAX_REPORTS) {
         eprintln!("errors that aren't shown: {more}");
     }
     failure.code
+}
+
+/// For the last line of `--format jsonl`.
+pub fn note_failure(failure: &Failure) {
+    let help = failure.reports.first().and_then(|report| report.help());
+    exit_line::note_error(summary_of(failure), help.map(|help| help.to_string()));
+}
+
+/// The guards that have refused a run, or else the first errors.
+pub fn describe_failure(failure: &Failure, max_reports: usize) -> String {
+    let style = stderr_style();
+    let text = if failure.is_refusal() {
+        Screen::for_refusal(&failure.obstacles, &WayForward::default(), style, false).text()
+    } else {
+        let reports = failure.reports.iter().take(max_reports);
+        reports.map(|one| render(one.as_ref(), style)).collect()
+    };
+    // A report may quote a line of the inventory.
+    mask_passwords(&text)
 }

@@ -63,6 +63,10 @@ impl Ui for Terminal {
         self.sink.is_watched() && can_ask()
     }
 
+    fn is_verbose(&self) -> bool {
+        self.view.verbose > 0
+    }
+
     fn confirm(&self, question: &str) -> bool {
         read_yes(question)
     }

@@ -6,10 +6,12 @@
 
 mod obstacle;
 mod refusal;
+mod refusing_guard;
 mod selection;
 mod stopped_run;
 
 pub use obstacle::Obstacle;
-pub use refusal::{Diagnosis, Outcome, Trials, after_refusal};
+pub use refusal::{Diagnosis, Outcome, Trials, WayForward, after_refusal};
+pub use refusing_guard::{GuardRole, Observation, RefusingGuard, guard_name, own_line};
 pub use selection::{NotChosen, PlannedRemedy, Selection, select};
 pub use stopped_run::{stopped_run, why_run_is_futile, with_stopped_run};

@@ -4,16 +4,17 @@ use runbook_etcd::version::Version;
 use runbook_model::advice::{Job, Offer};
 use runbook_model::guard::{Guard, Harm};
 use runbook_model::plan::{Plan, PlannedGuard};
-
 use runbook_model::view::View;
+
+use super::RefusingGuard;
 
 /// A guard or an error that keeps a request from running.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Obstacle {
     /// What refuses, and why, in one line.
     pub reason: String,
-    /// The guard as the runbook writes it. None for an error.
-    pub guard: Option<String>,
+    /// None for an error.
+    pub guard: Option<RefusingGuard>,
     /// Whether a fault of the cluster may be behind it, so that a diagnosis is worth its time.
     pub may_be_fault: bool,
     /// Whether its message says what a person can do.
@@ -27,7 +28,7 @@ impl Obstacle {
     /// The guards that refuse the plan. `view` is what it was made from.
     pub fn from_plan(plan: &Plan, view: &View) -> Vec<Self> {
         let refusing = plan.requires.iter().filter(|guard| guard.refuses());
-        refusing.map(|guard| Self::new(guard, view)).collect()
+        refusing.map(|guard| Self::new(guard, plan, view)).collect()
     }
 
     /// Whether there is more to find out than its own message says.
@@ -35,14 +36,21 @@ impl Obstacle {
         self.may_be_fault || !self.offers.is_empty()
     }
 
-    fn new(planned: &PlannedGuard, view: &View) -> Self {
+    /// The guard's name and what it has observed, or the error.
+    pub fn on_screen(&self) -> String {
+        self.guard
+            .as_ref()
+            .map_or_else(|| self.reason.clone(), RefusingGuard::headline)
+    }
+
+    fn new(planned: &PlannedGuard, plan: &Plan, view: &View) -> Self {
         let verdict = &planned.verdict;
         let overrides = planned.override_name.clone().map(Offer::Override);
         let jobs = planned.demanded().filter_map(|guard| job_for(guard, view));
         let mut guards = planned.implied().into_iter().map(|(guard, _)| guard);
         Self {
             reason: format!("{}: {}", planned.text, verdict.headline()),
-            guard: Some(planned.text.clone()),
+            guard: Some(RefusingGuard::new(planned, plan, view)),
             may_be_fault: is_about_health(&planned.guard) || guards.any(is_about_health),
             has_help: verdict.help().is_some() || planned.otherwise_for(verdict).is_some(),
             is_question: matches!(

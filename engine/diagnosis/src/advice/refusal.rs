@@ -7,6 +7,7 @@
 use runbook_model::advice::command::Command;
 use runbook_model::advice::{Job, NextSteps, Offer, Suggestion};
 use runbook_model::host::ATTESTED_DEAD;
+use runbook_model::view::View;
 
 use super::Obstacle;
 use crate::{Doubt, Finding};
@@ -14,9 +15,12 @@ use crate::{Doubt, Finding};
 /// An override may uncover a further obstacle, but not without end.
 const MOST_PLANS: usize = 4;
 
+const ASKS_FIRST: &str = "shows what a repair would lose, and lets you decide";
+
 /// What a command would do now.
 pub enum Outcome {
-    Runs,
+    /// It would run, and lose this, as the plan's line `Loses` says.
+    Runs(String),
     DoesNothing,
     Refused(Vec<Obstacle>),
 }
@@ -38,6 +42,7 @@ pub trait Trials {
 
 /// What `status` would say.
 pub struct Diagnosis {
+    pub view: View,
     pub findings: Vec<Finding>,
     pub steps: NextSteps,
     /// Whether its tasks refer to choices or commands that only `status` and `repair` list.
@@ -49,32 +54,41 @@ pub struct Diagnosis {
     pub repair: Command,
 }
 
-pub fn after_refusal(obstacles: &[Obstacle], trials: &mut impl Trials) -> NextSteps {
-    let mut steps = NextSteps::default();
+#[derive(Default)]
+pub struct WayForward {
+    /// What is wrong with the cluster, if that may be behind the refusal, and the view that shows it.
+    pub faults: Option<(Vec<Finding>, View)>,
+    pub steps: NextSteps,
+}
+
+pub fn after_refusal(obstacles: &[Obstacle], trials: &mut impl Trials) -> WayForward {
+    let mut way = WayForward::default();
     if obstacles.iter().any(|obstacle| obstacle.may_be_fault)
         && let Some(diagnosis) = trials.diagnose()
         && !diagnosis.findings.is_empty()
     {
-        steps = for_faults(diagnosis);
+        way = for_faults(diagnosis);
     }
     // A task may be nothing more than to remove this very obstacle.
-    if steps.next.is_none() {
-        add_job(obstacles, trials, &mut steps);
+    if way.steps.next.is_none() {
+        add_job(obstacles, trials, &mut way.steps);
     }
-    add_concessions(obstacles, trials, &mut steps);
-    steps
+    add_concessions(obstacles, trials, &mut way.steps);
+    way
 }
 
 /// The operator asked for something else, so losses are left to the screen and question of `repair`.
-fn for_faults(diagnosis: Diagnosis) -> NextSteps {
+fn for_faults(diagnosis: Diagnosis) -> WayForward {
     let Diagnosis {
-        mut findings,
+        view,
+        findings,
         mut steps,
         needs_own_screen,
         doubt,
         missing_flags,
         repair,
     } = diagnosis;
+    steps.choices.clear();
     // A `status` with these flags would see more, but the request would be refused all the same.
     if !missing_flags.is_empty() {
         steps = NextSteps::task(format!("add `{}` to the command", missing_flags.join(" ")));
@@ -84,47 +98,26 @@ fn for_faults(diagnosis: Diagnosis) -> NextSteps {
         .as_ref()
         .map_or(needs_own_screen, Suggestion::has_override);
     match &doubt {
-        Some(doubt) => steps.alternatives = vec![Suggestion::new(repair, doubt.condition())],
+        Some(doubt) => {
+            let effect = format!("{}: {ASKS_FIRST}", doubt.condition());
+            steps.alternatives = vec![Suggestion::new(repair, effect)];
+        }
         None if needs_decision => {
             // The other tasks are about the decision.
             let obstacles = findings.iter().filter(|found| found.is_obstacle());
             let own: Vec<_> = obstacles.filter_map(|found| found.task.as_ref()).collect();
-            steps.tasks.retain(|task| own.contains(&task));
+            steps.tasks.retain(|task| own.contains(&&task.text));
             steps = NextSteps {
                 tasks: steps.tasks,
-                ..NextSteps::run(repair)
+                ..NextSteps::run(Suggestion::new(repair, ASKS_FIRST))
             };
         }
         None => {}
     }
-    // The doubt's task names these hosts, and the refusal has said why they are unreachable.
-    if let Some(doubt) = doubt.filter(|doubt| steps.tasks.contains(&doubt.task())) {
-        findings.retain(|found| !doubt.covers(found));
+    WayForward {
+        faults: Some((findings, view)),
+        steps,
     }
-    NextSteps {
-        causes: causes(&findings),
-        ..steps
-    }
-}
-
-/// Hosts with the same finding share a line.
-fn causes(findings: &[Finding]) -> Vec<String> {
-    let mut groups: Vec<(&str, Vec<&str>)> = Vec::new();
-    for finding in findings {
-        let host = finding.host.as_ref().map(|host| host.as_str());
-        match groups
-            .iter_mut()
-            .find(|(known, _)| *known == finding.summary)
-        {
-            Some((_, hosts)) => hosts.extend(host),
-            None => groups.push((&finding.summary, host.into_iter().collect())),
-        }
-    }
-    let line = |(summary, hosts): (&str, Vec<&str>)| match hosts.as_slice() {
-        [] => summary.to_owned(),
-        hosts => format!("{}: {summary}", hosts.join(", ")),
-    };
-    groups.into_iter().map(line).collect()
 }
 
 /// Recommends the first offered runbook that would run.
@@ -132,8 +125,8 @@ fn add_job(obstacles: &[Obstacle], trials: &mut impl Trials, steps: &mut NextSte
     for offer in obstacles.iter().flat_map(|obstacle| &obstacle.offers) {
         let Offer::Job(job) = offer else { continue };
         let why = match trials.plan_job(job) {
-            (command, Outcome::Runs) => {
-                steps.next = Some(command.into());
+            (command, Outcome::Runs(loses)) => {
+                steps.next = Some(Suggestion::new(command, format!("loses {loses}")));
                 return;
             }
             (_, Outcome::DoesNothing) => "it would do nothing".to_owned(),
@@ -158,8 +151,10 @@ impl Concessions {
         let before = self.effects.len();
         for obstacle in obstacles {
             let subject = match &obstacle.guard {
-                Some(guard) if shown.contains(obstacle) => guard,
-                Some(_) | None => &obstacle.reason,
+                Some(guard) if shown.contains(obstacle) => {
+                    (guard.name.clone()).unwrap_or_else(|| "the refusal".to_owned())
+                }
+                Some(_) | None => obstacle.on_screen(),
             };
             for offer in &obstacle.offers {
                 let (all, word, effect) = match offer {
@@ -213,17 +208,20 @@ fn add_concessions(obstacles: &[Obstacle], trials: &mut impl Trials, steps: &mut
         if !concessions.take_from(&remaining, obstacles) {
             break;
         }
-        match trials.plan_again(&concessions.variables, &concessions.overrides) {
-            Outcome::Refused(obstacles) => remaining = obstacles,
-            Outcome::Runs | Outcome::DoesNothing => {
-                let command = (trials.request())
-                    .variables(concessions.variables)
-                    .overrides(concessions.overrides);
-                let effect = concessions.effects.join("; ");
-                steps.alternatives.push(Suggestion::new(command, effect));
-                return;
+        let cost = match trials.plan_again(&concessions.variables, &concessions.overrides) {
+            Outcome::Refused(obstacles) => {
+                remaining = obstacles;
+                continue;
             }
-        }
+            Outcome::Runs(loses) => format!("loses {loses}"),
+            Outcome::DoesNothing => "does nothing".to_owned(),
+        };
+        let command = (trials.request())
+            .variables(concessions.variables)
+            .overrides(concessions.overrides);
+        let effect = format!("{}; {cost}", concessions.effects.join("; "));
+        steps.alternatives.push(Suggestion::new(command, effect));
+        return;
     }
     if !concessions.effects.is_empty() {
         // The refusal itself has already printed its reasons.
@@ -249,6 +247,7 @@ mod tests {
     use runbook_model::advice::command::EXEC;
 
     use super::*;
+    use crate::advice::{GuardRole, Observation, RefusingGuard};
 
     /// A command that this obstacle refuses, whatever is overridden.
     struct AlwaysRefused(Obstacle);
@@ -274,7 +273,18 @@ mod tests {
     fn obstacle(reason: &str, offers: Vec<Offer>) -> Obstacle {
         Obstacle {
             reason: reason.to_owned(),
-            guard: reason.split_once(": ").map(|(guard, _)| guard.to_owned()),
+            guard: reason.split_once(": ").map(|(name, text)| RefusingGuard {
+                runbook: "restart".to_owned(),
+                name: Some(name.to_owned()),
+                observations: vec![Observation {
+                    text: text.to_owned(),
+                    silent_host: None,
+                }],
+                table: None,
+                line: None,
+                help: Vec::new(),
+                role: GuardRole::Own,
+            }),
             may_be_fault: false,
             has_help: false,
             is_question: false,
@@ -285,18 +295,15 @@ mod tests {
     #[test]
     fn an_override_only_gives_a_reason_that_is_new() {
         let sick = obstacle(
-            "healthy(m): e1 is down",
+            "healthy: e1 is down",
             vec![Offer::Override("sick".to_owned())],
         );
-        let full = obstacle(
-            "room(m): 2 MB free",
-            vec![Offer::Override("full".to_owned())],
-        );
+        let full = obstacle("room: 2 MB free", vec![Offer::Override("full".to_owned())]);
         let mut concessions = Concessions::default();
         concessions.take_from(&[sick.clone(), full], &[sick]);
         let effects = [
-            "continues despite healthy(m)",
-            "continues despite room(m): 2 MB free",
+            "continues despite healthy",
+            "continues despite room: 2 MB free",
         ];
         assert_eq!(concessions.effects, effects);
     }
@@ -307,11 +314,11 @@ mod tests {
         let sick = obstacle("e1 is down", vec![Offer::Override("sick".to_owned())]);
         let mut trials = AlwaysRefused(unreachable.clone());
 
-        let steps = after_refusal(&[unreachable, sick.clone()], &mut trials);
+        let steps = after_refusal(&[unreachable, sick.clone()], &mut trials).steps;
         let known = "--override sick: it leaves one of these refusals in place";
         assert_eq!(steps.rejected, [known]);
 
-        let steps = after_refusal(&[sick], &mut trials);
+        let steps = after_refusal(&[sick], &mut trials).steps;
         let new = "--override sick: it would be refused, too: Connection refused";
         assert_eq!(steps.rejected, [new]);
     }

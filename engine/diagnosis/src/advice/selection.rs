@@ -1,13 +1,15 @@
 //! Which remedy is recommended, and which ones a person may choose instead.
 
+use std::ops::Range;
+
 use runbook_model::advice::command::{Command, REPAIR};
-use runbook_model::advice::{Job, NextSteps, Suggestion};
+use runbook_model::advice::{Job, NextSteps, Suggestion, Task};
 use runbook_model::data::DISCARD_DATA;
 use runbook_model::view::View;
 use serde::Serialize;
 
 use super::stopped_run::steps_for_run;
-use crate::remedy::{Doubt, Remedies, Remedy, Rival};
+use crate::remedy::{Doubt, Remedies, Remedy, Rival, Unfit};
 use crate::{Cause, Finding};
 
 const UNCOUNTED: &str = "the cluster serves, and the keys that it would lose couldn't be counted: only run the command of a choice if you don't need its present data";
@@ -30,6 +32,20 @@ pub trait PlannedRemedy {
 pub struct NotChosen {
     pub runbook: String,
     pub reason: String,
+    /// See [`Unfit::on_screen`].
+    #[serde(skip)]
+    pub on_screen: String,
+}
+
+impl NotChosen {
+    pub fn new(runbook: impl Into<String>, why: impl Into<Unfit>) -> Self {
+        let Unfit { reason, on_screen } = why.into();
+        Self {
+            runbook: runbook.into(),
+            reason,
+            on_screen,
+        }
+    }
 }
 
 pub struct Selection<P> {
@@ -39,12 +55,12 @@ pub struct Selection<P> {
     pub choices: Vec<P>,
     pub not_chosen: Vec<NotChosen>,
     /// What a person has to do, beyond the tasks of the findings.
-    pub task: Option<String>,
+    pub task: Option<Task>,
     /// Set if a person's task may be better than the run and the choices.
     pub doubt: Option<Doubt>,
     pub rival: Option<Rival>,
-    /// How many of `not_chosen`, at its start, were never planned.
-    unplanned: usize,
+    /// The runs in `not_chosen` that would help if they weren't refused.
+    blocked: Range<usize>,
 }
 
 /// Plans the remedies in order, until one is allowed. If none is, plans the choices that a person has.
@@ -55,7 +71,7 @@ pub fn select<P: PlannedRemedy>(
     mut plan: impl FnMut(Remedy) -> Result<P, NotChosen>,
 ) -> Selection<P> {
     let mut not_chosen: Vec<_> = (found.not_chosen.into_iter())
-        .map(|(runbook, reason)| NotChosen { runbook, reason })
+        .map(|(runbook, reason)| NotChosen::new(runbook, reason))
         .collect();
     let unplanned = not_chosen.len();
     let mut first_of = |candidates: Vec<Remedy>| {
@@ -67,6 +83,7 @@ pub fn select<P: PlannedRemedy>(
     if allowed.iter().any(|name| name == DISCARD_DATA) {
         candidates.extend(found.with_discard);
     }
+    let tried_candidates = candidates.len();
     let mut run = first_of(candidates);
     let mut task = found.task;
     let mut choices = Vec::new();
@@ -76,10 +93,11 @@ pub fn select<P: PlannedRemedy>(
         task.get_or_insert_with(|| UNCOUNTED.to_owned());
     }
 
+    let is_cause_unknown = found.doubt == Some(Doubt::UnknownCause);
     if run.is_none() {
         choices.extend(found.choices.into_iter().filter_map(first_of));
         // Nothing justifies a loss if the run may not even help.
-        if found.doubt == Some(Doubt::UnknownCause) {
+        if is_cause_unknown {
             choices.retain(|choice| choice.overrides().is_empty());
         }
     } else if !found.choices.is_empty() {
@@ -93,14 +111,20 @@ pub fn select<P: PlannedRemedy>(
         None if choices.is_empty() => None,
         None => found.doubt,
     };
+    // Without a known cause, a choice may not help at all, so clearing its way is no task.
+    let blocked_end = if is_cause_unknown {
+        not_chosen.len().min(unplanned + tried_candidates)
+    } else {
+        not_chosen.len()
+    };
     Selection {
-        task: doubt.as_ref().map(Doubt::task).or(task),
+        task: doubt.as_ref().map(Doubt::task).or(task.map(Task::from)),
         run,
         choices,
         not_chosen,
         doubt,
         rival: found.rival,
-        unplanned,
+        blocked: unplanned..blocked_end,
     }
 }
 
@@ -144,13 +168,19 @@ impl<P: PlannedRemedy> Selection<P> {
             steps.add_task(task);
         }
         if let Some(task) = &self.task {
-            steps.add_task(task);
+            steps.add_task(task.clone());
         }
 
         // The task for an obstacle already says why runs are refused.
         if !has_run && self.task.is_none() && !findings.iter().any(Finding::is_obstacle) {
-            for NotChosen { runbook, reason } in &self.not_chosen[self.unplanned..] {
-                steps.add_task(format!("fix what keeps {runbook} from running: {reason}"));
+            for run in &self.not_chosen[self.blocked.clone()] {
+                steps.add_task(Task {
+                    text: format!(
+                        "fix what keeps {} from running: {}",
+                        run.runbook, run.reason
+                    ),
+                    on_screen: Some(format!("clear the way for a repair: {}", run.on_screen)),
+                });
             }
         }
         if !steps.has_way() && self.choices.is_empty() && view.lacks_voters() {

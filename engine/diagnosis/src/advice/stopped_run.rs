@@ -61,14 +61,18 @@ pub fn with_stopped_run(
         return repair;
     }
 
-    let instead = repair
-        .next
-        .or(repair.alternatives.pop())
-        .map(|next| Suggestion {
-            effect: Some("repairs the cluster without that run".to_owned()),
+    let instead = repair.next.or(repair.alternatives.pop()).map(|next| {
+        let effect = match &next.effect {
+            Some(effect) => format!("without that run: {effect}"),
+            None => "repairs the cluster without that run".to_owned(),
+        };
+        Suggestion {
+            effect: Some(effect),
             ..next
-        });
+        }
+    });
     NextSteps {
+        choices: repair.choices,
         alternatives: instead.into_iter().collect(),
         ..own
     }

@@ -48,7 +48,8 @@ impl Member<'_> {
         Some(Finding::new(Cause::DamagedLog, summary).shown_by([evidence]))
     }
 
-    pub(super) fn data_left(&self) -> Option<String> {
+    /// What can be read of the data of a member that is down for this `cause`.
+    pub(super) fn data_left(&self, cause: Cause) -> Option<String> {
         let host = &self.spec.host;
         let stored = self.view.stored_data(host)?;
         let Some(data) = self.view.usable_data(host) else {
@@ -61,7 +62,10 @@ impl Member<'_> {
             }
             Some(base) => format!("its WAL can be applied to {base}"),
             None if data.is_blank() => "its database has no keys".to_owned(),
-            None if stored.is_partial => format!("its database is at {}", data.position()),
+            // A database whose pages are intact is still useless if it doesn't match the WAL.
+            None if stored.is_partial || cause == Cause::DamagedDatabase => {
+                format!("its database is at {}", data.position())
+            }
             None => format!("its database is intact, at {}", data.position()),
         })
     }

@@ -28,7 +28,7 @@ impl Member<'_> {
                 .and_then(|dir| dir.aside.first())
                 .filter(|dir| self.view.directory_copy(&self.spec.host, dir).is_none());
             let summary = format!("down: it has no data in {}", self.spec.data_dir);
-            return Finding::new(Cause::NoData, summary).shown_by(
+            return Finding::new(Cause::NoData, summary).clearly_shown_by(
                 moved.map(|dir| format!("{dir} may hold earlier data; to use it, move it back")),
             );
         }
@@ -57,7 +57,30 @@ impl Member<'_> {
             Some(error) => error.support(finding),
             None => finding,
         };
-        finding.shown_by(self.data_left())
+        let data = self.data_left(finding.cause);
+        finding.shown_by(data)
+    }
+
+    /// Adds why the member is down, to a finding that says something else about it. The finding keeps
+    /// its cause, so this changes no advice.
+    pub(super) fn with_last_start(&self, finding: Finding, probe: &MemberProbe) -> Finding {
+        let Some(facts) = self.view.facts(&self.spec.host) else {
+            return finding;
+        };
+        if matches!(probe, MemberProbe::Serving(_)) {
+            return finding;
+        }
+        let error = LastError::from_log(self.spec, self.view).map(|error| error.evidence());
+        let has_failed = has_failed(&self.spec.host, self.view);
+        let last_words = || {
+            let line = last_line(&facts.log)?;
+            has_failed.then(|| quote(&line))
+        };
+        let damage = self.damage().filter(|damage| damage.cause != Cause::NoData);
+        finding
+            .highlight(damage.map(|damage| damage.summary))
+            .highlight(error.or_else(last_words))
+            .highlight(crate::container::state(facts))
     }
 
     /// Without knowing what starts etcd, any other finding would rest on runbook's own defaults.
@@ -90,7 +113,7 @@ impl Member<'_> {
         let finding = Finding::new(Cause::NoAnswer, format!("no etcd runs here, and {why}"));
         Some(Finding {
             task: why.task(),
-            ..finding.shown_by(self.data_left())
+            ..finding.shown_by(self.data_left(Cause::NoAnswer))
         })
     }
 
@@ -169,11 +192,12 @@ impl Member<'_> {
                 .then(|| "the journal has nothing from etcd, or can't be read".to_owned());
             let stopped = Finding::new(Cause::Stopped, "stopped")
                 .shown_by(unread)
-                .shown_by(distinct(self.supervisors(facts).unit_complaints(), 2));
+                .shown_by(distinct(self.supervisors(facts).unit_complaints(), 2))
+                .highlight(self.supervisors(facts).last_exit());
             return match self.supervisors(facts).idle_kubelet() {
                 Some(idle) => Finding {
                     task: idle.task,
-                    ..stopped.shown_by([idle.summary])
+                    ..stopped.clearly_shown_by([idle.summary])
                 },
                 None => stopped,
             };

@@ -47,6 +47,13 @@ impl Member<'_> {
         let Some(listed) = listed_member(host, self.view) else {
             let finding = match self.has_data() {
                 _ if matches!(probe, MemberProbe::Serving(_)) => return None,
+                Sight::Yes if self.has_never_joined() => self.with_last_start(
+                    Finding::new(
+                        Cause::Removed,
+                        "not a member of this cluster: its etcd has started, but has never joined",
+                    ),
+                    probe,
+                ),
                 Sight::Yes => Finding::new(
                     Cause::Removed,
                     "not a member of this cluster, but it has data: it was removed, or the cluster was created without it",
@@ -69,6 +76,12 @@ impl Member<'_> {
             (_, true) if !self.spec.is_learner => "learner, can't vote yet",
             _ => return None,
         };
-        Some(Finding::new(Cause::UnfinishedJoin, summary))
+        Some(self.with_last_start(Finding::new(Cause::UnfinishedJoin, summary), probe))
+    }
+
+    /// A start that fails to join leaves an empty database, and no WAL.
+    fn has_never_joined(&self) -> bool {
+        self.damage()
+            .is_some_and(|damage| damage.cause == Cause::NoData)
     }
 }

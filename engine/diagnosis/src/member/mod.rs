@@ -20,7 +20,7 @@ use runbook_model::sight::Sight;
 use runbook_model::view::View;
 
 use self::host::clock;
-use crate::clues::clues;
+use crate::clues::add_clues;
 use crate::finding::Hint;
 use crate::peers::{cut_off, refusal};
 use crate::performance::stalled;
@@ -66,13 +66,7 @@ pub(crate) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
     if let [only] = all.as_mut_slice()
         && member.is_vague(only.cause)
     {
-        let known = only.evidence.concat();
-        let is_new = |clue: &String| {
-            clue.split_once(" ago: ")
-                .is_none_or(|(_, text)| !known.contains(text))
-        };
-        only.evidence
-            .extend(clues(spec, only.cause, view).into_iter().filter(is_new));
+        add_clues(only, spec, view);
     }
     let hazards = view
         .installation_on_host(&spec.host)
@@ -176,8 +170,10 @@ impl<'a> Member<'a> {
             .installation_on_host(host)
             .and_then(|found| found.trace());
         finding
-            .shown_by(by_hand::own_manifests(host, view))
-            .shown_by(trace.map(|path| format!("{path} is left from an installation of etcd")))
+            .clearly_shown_by(by_hand::own_manifests(host, view))
+            .clearly_shown_by(
+                trace.map(|path| format!("{path} is left from an installation of etcd")),
+            )
     }
 
     /// Whether a finding with this cause leaves a person searching.

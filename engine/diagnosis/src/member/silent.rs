@@ -28,7 +28,8 @@ impl Member<'_> {
         };
         let installation = self.view.installation_on_host(&self.spec.host)?;
         if let Some(obstacle) = self.view.facts(&self.spec.host)?.container_doubt() {
-            return Some(Finding::new(Cause::NoAnswer, &obstacle.what).with_task(&obstacle.help));
+            let finding = Finding::new(Cause::NoAnswer, &obstacle.what).with_task(&obstacle.help);
+            return Some(self.with_last_start(finding, probe));
         }
         let why = installation.unreadable_settings()?;
         let finding = Finding::new(Cause::NoAnswer, format!("its settings are unknown: {why}"));

@@ -49,7 +49,7 @@ pub struct Suggestion {
     /// A shell command that does a person's task. It runs first.
     pub shell: Option<String>,
     pub command: Option<Command>,
-    /// What the line does, or what the operator gives up with it.
+    /// What the line does, and what the operator gives up with it. May have several lines.
     pub effect: Option<String>,
 }
 
@@ -120,18 +120,47 @@ impl fmt::Display for Suggestion {
     }
 }
 
-/// The end of a screen, in the order of its lines. The recommended way is the tasks, and then `next`.
+/// Work for a person, or something to wait for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Task {
+    /// Makes sense alone, as JSON has it.
+    pub text: String,
+    /// Replaces `text` on a screen, which already has the causes and the commands.
+    pub on_screen: Option<String>,
+}
+
+impl Task {
+    pub fn for_screen(&self) -> &str {
+        self.on_screen.as_ref().unwrap_or(&self.text)
+    }
+}
+
+impl From<&Task> for String {
+    fn from(task: &Task) -> Self {
+        task.for_screen().to_owned()
+    }
+}
+
+impl<T: Into<String>> From<T> for Task {
+    fn from(text: T) -> Self {
+        Self {
+            text: text.into(),
+            on_screen: None,
+        }
+    }
+}
+
+/// What to do. The recommended way is the tasks, and then `next`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NextSteps {
-    /// What is wrong, if the screen hasn't said so yet.
-    pub causes: Vec<String>,
-    /// Ways that were planned and wouldn't work, each with its reason.
-    pub rejected: Vec<String>,
+    pub tasks: Vec<Task>,
+    pub next: Option<Suggestion>,
+    /// Ways between which a person has to decide, because each keeps other data.
+    pub choices: Vec<Suggestion>,
     /// Ways that work, but aren't recommended.
     pub alternatives: Vec<Suggestion>,
-    /// What a person has to do or wait for.
-    pub tasks: Vec<String>,
-    pub next: Option<Suggestion>,
+    /// Ways that were planned and wouldn't work, each with its reason.
+    pub rejected: Vec<String>,
 }
 
 impl NextSteps {
@@ -142,7 +171,7 @@ impl NextSteps {
         }
     }
 
-    pub fn task(task: impl Into<String>) -> Self {
+    pub fn task(task: impl Into<Task>) -> Self {
         Self {
             tasks: vec![task.into()],
             ..Self::default()
@@ -156,10 +185,21 @@ impl NextSteps {
     }
 
     /// Adds a task, unless it is there already.
-    pub fn add_task(&mut self, task: impl Into<String>) {
+    pub fn add_task(&mut self, task: impl Into<Task>) {
         let task = task.into();
-        if !self.tasks.contains(&task) {
+        if !self.has_task(&task.text) {
             self.tasks.push(task);
+        }
+    }
+
+    pub fn has_task(&self, text: &str) -> bool {
+        self.tasks.iter().any(|task| task.text == text)
+    }
+
+    /// Adapts the commands for an operator who can't be asked. A choice is never made unattended.
+    pub fn confirm(&mut self) {
+        for way in self.next.iter_mut().chain(&mut self.alternatives) {
+            *way = std::mem::take(way).confirmed();
         }
     }
 
@@ -174,7 +214,8 @@ impl NextSteps {
             let effect = one.effect.as_deref().unwrap_or_default();
             format!("`{one}` {effect}").trim_end().to_owned()
         });
-        let parts: Vec<_> = self.tasks.iter().cloned().chain(commands).collect();
+        let tasks = self.tasks.iter().map(|task| task.text.clone());
+        let parts: Vec<_> = tasks.chain(commands).collect();
         parts.join("; ")
     }
 }

@@ -33,6 +33,9 @@ pub struct PodObstacle {
     pub prevents: PodWork,
     pub what: String,
     pub help: String,
+    /// Whether the pod's node isn't Ready.
+    #[serde(skip)]
+    pub is_about_node: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -47,6 +47,11 @@ impl Failure {
         }
     }
 
+    /// Whether guards have refused a plan. Its obstacles then say more than its reports.
+    pub fn is_refusal(&self) -> bool {
+        self.obstacles.iter().any(|one| one.guard.is_some())
+    }
+
     pub fn input(message: impl std::fmt::Display, help: impl Into<Option<String>>) -> Self {
         Self::with_message(exit::BAD_INPUT, message, help)
     }

@@ -156,6 +156,10 @@ impl Context {
         })
     }
 
+    pub fn is_verbose(&self) -> bool {
+        self.ui.is_verbose()
+    }
+
     pub(crate) fn inform(&self, text: impl AsRef<str>) {
         self.ui.notify(Notice::Info(text.as_ref()));
     }

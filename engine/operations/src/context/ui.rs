@@ -82,6 +82,11 @@ pub trait Ui: Send + Sync {
     /// Whether someone would see a question of [`Ui::confirm`] or of a [`RunUi`].
     fn can_confirm(&self) -> bool;
 
+    /// Whether the operator wants to see how the tool has reasoned.
+    fn is_verbose(&self) -> bool {
+        false
+    }
+
     /// Asks a question whose answer is no by default.
     fn confirm(&self, question: &str) -> bool;
 

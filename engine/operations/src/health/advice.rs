@@ -1,10 +1,10 @@
 //! Turns remedies into advice. A command is only suggested after it was planned, and no guard refused.
 
-use runbook_diagnosis::advice::{NotChosen, PlannedRemedy, select, stopped_run, with_stopped_run};
+use runbook_diagnosis::advice::{NotChosen, select, stopped_run, with_stopped_run};
 use runbook_diagnosis::distribution::{Recovery, recovery};
-use runbook_diagnosis::{Override, Remedies, Remedy, remedies};
-use runbook_model::advice::command::{Command, EXEC, REPAIR};
-use runbook_model::advice::{NextSteps, Suggestion};
+use runbook_diagnosis::{Override, Remedies, Remedy, Unfit, remedies};
+use runbook_model::advice::command::{EXEC, REPAIR};
+use runbook_model::advice::{NextSteps, Suggestion, Task};
 
 use runbook_model::data::copy_list::copy_list;
 use runbook_model::final_changes::objection_to_plan;
@@ -14,7 +14,7 @@ use runbook_model::member_list::moved_hosts;
 use runbook_model::sight::{Sight, has_data, is_set_up};
 use runbook_model::step_role::WITHOUT_HOOKS;
 use runbook_model::view::View;
-use runbook_report::status::{Advice, AdvisedRun, Choice, FoundCopy, KeyOutcome, sort_by_loss};
+use runbook_report::status::{Advice, AdvisedRun, FoundCopy, KeyOutcome};
 use runbook_report::text::escape;
 
 use super::examination::{DATA_COPY, Examination, activity_on_pods};
@@ -53,7 +53,6 @@ pub fn advise(examination: &Examination, context: &Context) -> Advice {
         && !examination.findings.is_empty()
     {
         advice.steps = with_stopped_run(run, &examination.findings, advice.steps);
-        advice.has_stopped_run = true;
     }
     advice
 }
@@ -92,30 +91,6 @@ pub fn plan_remedy(
     plan_remedies(found, examination, allowed, context)
 }
 
-/// A remedy as it is shown, and its plan.
-struct Tried {
-    run: AdvisedRun,
-    planned: PlannedRun,
-}
-
-impl PlannedRemedy for Tried {
-    fn remedy(&self) -> &Remedy {
-        &self.run.remedy
-    }
-
-    fn overrides(&self) -> &[String] {
-        &self.run.overrides
-    }
-
-    fn may_be_recommended(&self) -> bool {
-        self.run.keys.may_be_recommended()
-    }
-
-    fn command(&self) -> Command {
-        self.run.exec_command.clone()
-    }
-}
-
 fn plan_remedies(
     mut found: Remedies,
     examination: &Examination,
@@ -126,30 +101,18 @@ fn plan_remedies(
     let options = examination.flags(context);
     let task_command = found.task_command.take();
     let _activity = activity_on_pods("planning the repair", view);
+    let mut last_plan = None;
     let selection = select(found, &allowed.overrides, |remedy| {
-        match try_remedy(examination, &remedy, allowed, context) {
-            Ok((planned, needed)) => Ok(Tried {
-                run: advised(examination, remedy, &planned, &needed, context),
-                planned,
-            }),
-            Err(reason) => Err(NotChosen {
-                runbook: remedy.job.runbook().to_owned(),
-                reason,
-            }),
-        }
+        let (planned, needed) = try_remedy(examination, &remedy, allowed, context)
+            .map_err(|why| NotChosen::new(remedy.job.runbook(), why))?;
+        let run = advised(examination, remedy, &planned, &needed, context);
+        last_plan = Some(planned);
+        Ok(run)
     });
+    // Once there is a run, nothing else is planned.
+    let planned = selection.run.as_ref().and(last_plan);
 
-    let steps = selection.next_steps(view, findings, &options);
-    let (run, planned) = selection
-        .run
-        .map(|tried| (tried.run, tried.planned))
-        .unzip();
-    let mut choices: Vec<_> = selection
-        .choices
-        .into_iter()
-        .map(|tried| Choice::from(tried.run))
-        .collect();
-    sort_by_loss(&mut choices);
+    let rival = selection.rival.clone();
     let found = copy_list(view).into_iter().map(|copy| {
         let usable = copy
             .argument
@@ -159,22 +122,17 @@ fn plan_remedies(
         FoundCopy::new(copy, command, view.now)
     });
     let mut advice = Advice {
-        run,
-        choices,
-        not_chosen: selection.not_chosen,
-        task: selection.task,
         found: found.collect(),
-        steps,
-        doubt: selection.doubt,
-        ..Advice::default()
+        ..Advice::new(selection, view, findings, &options)
     };
     if let Some(shell) = task_command {
         advice.steps = NextSteps {
-            tasks: advice.task.iter().cloned().collect(),
+            tasks: advice.task.iter().map(Task::from).collect(),
+            choices: advice.steps.choices,
             ..NextSteps::run(Suggestion::shell(shell, Some(REPAIR.on(options))))
         };
     }
-    next_step::complete(&mut advice, selection.rival, examination, context);
+    next_step::complete(&mut advice, rival, examination, context);
     (advice, planned)
 }
 
@@ -194,7 +152,7 @@ pub(crate) fn plan_choice(
             return Ok(planned);
         }
         Ok(_) => "it would now lose more".to_owned(),
-        Err(why) => escape(&why),
+        Err(why) => escape(&why.on_screen),
     };
     Err(Failure::with_message(
         exit::REFUSED,
@@ -260,14 +218,14 @@ fn try_remedy(
     remedy: &Remedy,
     allowed: &Allowed,
     context: &Context,
-) -> Result<(PlannedRun, Vec<Override>), String> {
+) -> Result<(PlannedRun, Vec<Override>), Unfit> {
     let request = request_for(examination, remedy, allowed);
     let (mut planned, needed) = plan_with_or_without_hooks(&request, remedy, context)?;
 
     // The last check allows a repair less than it allows an operator.
     planned.initiator = Initiator::Repair;
     match objection_to_plan(&planned.plan, planned.initiator, &planned.view) {
-        Some(objection) => Err(format!("{objection}; {}", objection.help())),
+        Some(objection) => Err(format!("{objection}; {}", objection.help()).into()),
         None => Ok((planned, needed)),
     }
 }
@@ -276,7 +234,7 @@ fn plan_with_or_without_hooks(
     request: &RunbookRequest,
     remedy: &Remedy,
     context: &Context,
-) -> Result<(PlannedRun, Vec<Override>), String> {
+) -> Result<(PlannedRun, Vec<Override>), Unfit> {
     let why = match plan_as_requested(request, remedy, context) {
         Err(why) if !hook_files(request, context).is_ok_and(|(files, _)| files.is_empty()) => why,
         result => return result,
@@ -286,8 +244,9 @@ fn plan_with_or_without_hooks(
     request.overrides.push(WITHOUT_HOOKS.to_owned());
     let (planned, mut needed) = plan_as_requested(&request, remedy, context)?;
     context.warn_once(&format!(
-        "{} can't run with the inventory's hooks: {why}",
-        remedy.job.runbook()
+        "{} can't run with the inventory's hooks: {}",
+        remedy.job.runbook(),
+        why.on_screen
     ));
     needed.push((WITHOUT_HOOKS, "the steps of the inventory's hooks"));
     Ok((planned, needed))
@@ -297,7 +256,7 @@ fn plan_as_requested(
     request: &RunbookRequest,
     remedy: &Remedy,
     context: &Context,
-) -> Result<(PlannedRun, Vec<Override>), String> {
+) -> Result<(PlannedRun, Vec<Override>), Unfit> {
     let mut inputs = Inputs::read(request, false, context).map_err(first_problem)?;
     // A missing hash would end the planning, and hide the other overrides that the run needs.
     inputs.may_lack_hash = true;

@@ -17,6 +17,8 @@ use crate::inputs::command_line::quoted;
 use crate::inputs::inventories::{connections, is_list, read};
 use crate::plan::borrowed_ca::CaOnHost;
 
+const LOOKS_FURTHER: &str = "examines what this command couldn't see";
+
 /// If no run is recommended, a command may still see more, or do a person's task.
 pub(super) fn complete(
     advice: &mut Advice,
@@ -29,7 +31,10 @@ pub(super) fn complete(
         && !other.is_proven()
     {
         if advice.run.is_none() {
-            advice.steps = NextSteps::run(status_of_all(other, examination, context));
+            let status = status_of_all(other, examination, context);
+            advice.steps.tasks.clear();
+            advice.steps.alternatives.clear();
+            advice.steps.next = Some(Suggestion::new(status, LOOKS_FURTHER));
         }
         return;
     }
@@ -41,11 +46,8 @@ pub(super) fn complete(
                 "decide what {0} is for: to repair the other cluster, run its command above, and add {0} to `-i` only if it should join; to try a snapshot on {0} alone, add `-e snapshot=FILE`",
                 other.outsider
             );
-            let refused = advice.not_chosen.iter();
             advice.steps = NextSteps {
-                rejected: refused
-                    .map(|run| format!("{}: {}", run.runbook, run.reason))
-                    .collect(),
+                choices: std::mem::take(&mut advice.steps.choices),
                 ..NextSteps::task(advice.task.insert(task).clone())
             };
             return;
@@ -56,7 +58,8 @@ pub(super) fn complete(
             "let {REPAIR} read the CA's key, {}, to issue new certificates; it asks first, unless you pass `--yes`",
             ca.place()
         );
-        advice.steps = NextSteps::task(advice.task.insert(task).clone());
+        advice.steps.tasks = vec![advice.task.insert(task).clone().into()];
+        advice.steps.alternatives.clear();
         advice.steps.next = Some(if context.ui.can_confirm() {
             repair.into()
         } else {
@@ -70,19 +73,18 @@ pub(super) fn complete(
         advice.best_copy = Some(argument);
     }
     if advice.run.is_none() {
-        let best_copy = advice
-            .best_copy
-            .as_ref()
-            .map(|argument| examination.repair_with(argument, context).into());
+        let best_copy = advice.best_copy.as_ref().map(|argument| {
+            let effect = "uses the copy that has every write of the others that were read";
+            Suggestion::new(examination.repair_with(argument, context), effect)
+        });
         if let Some(next) = instead_of_tasks(examination, repair, context).or(best_copy) {
             advice.steps.next = Some(next);
-            advice.steps.tasks = advice.task.iter().cloned().collect();
+            let own = advice.task.as_ref();
+            advice.steps.tasks.retain(|task| Some(&task.text) == own);
         }
     }
     if is_unattended(context) {
-        advice.steps.next = advice.steps.next.take().map(Suggestion::confirmed);
-        let alternatives = advice.steps.alternatives.drain(..);
-        advice.steps.alternatives = alternatives.map(Suggestion::confirmed).collect();
+        advice.steps.confirm();
     }
 }
 
@@ -110,7 +112,8 @@ fn instead_of_tasks(
     let command = with_missing_flags(examination, context)
         .or_else(|| with_other_cluster(examination, context))
         .or_else(|| with_moved_hosts(examination, context));
-    command.map(Suggestion::from).or_else(|| {
+    let looks_further = |command| Suggestion::new(command, LOOKS_FURTHER);
+    command.map(looks_further).or_else(|| {
         let shell = host_commands(&examination.findings, examination, context)?;
         Some(Suggestion::shell(shell, Some(repair)))
     })

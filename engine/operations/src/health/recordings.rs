@@ -15,12 +15,13 @@ use runbook_model::plan::{Change, HostWork, Plan, PlanItem, PlanStep};
 use runbook_model::secret::SecretText;
 use runbook_model::version::Version;
 use runbook_model::view::View;
+use runbook_report::screen::{Diagnosed, Screen};
 use runbook_report::status::table;
 use runbook_report::style::Style;
 use sha2::{Digest as _, Sha256};
 
 use super::advice::advise;
-use super::examination::{Depth, examine};
+use super::examination::{Depth, Examination, examine};
 use crate::cluster::recorded::{Answers, Recording};
 use crate::context::{
     ClusterUi, Context, Environment, Failure, Notice, RolloutUi, RunStart, RunUi, Ui,
@@ -222,11 +223,16 @@ impl Operator {
         check_way_forward(examination.view.clone());
         check_kind_without_processes(&examination.view);
         let advice = advise(&examination, &context);
-        let mut report = format!(
-            "== status\n{}{}",
-            table(&examination.view, &examination.findings, &advice, UNWRAPPED),
-            advice.text(UNWRAPPED)
-        );
+        let Examination { view, findings, .. } = &examination;
+        let diagnosed = Diagnosed {
+            view,
+            findings,
+            warnings: &runbook_diagnosis::warnings(view, findings),
+            advice: &advice,
+        };
+        let mut screen = Screen::for_cluster(diagnosed, UNWRAPPED, false);
+        screen.add_side_notes(view, findings);
+        let mut report = format!("== status\n{}{}", table(view, UNWRAPPED), screen.text());
         for runbook in RUNBOOKS {
             let name = runbook.name.trim_end_matches(".etcdrb");
             let argument = argument_for(name, &examination.view);

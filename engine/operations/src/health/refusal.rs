@@ -1,8 +1,9 @@
 //! Tries the ways past a refusal on the real hosts.
 
-use runbook_diagnosis::advice::{Diagnosis, Outcome, Trials, after_refusal};
+use runbook_diagnosis::advice::{Diagnosis, Outcome, Trials, WayForward, after_refusal};
+use runbook_model::advice::Job;
 use runbook_model::advice::command::{Command, EXEC, REPAIR};
-use runbook_model::advice::{Job, NextSteps, Suggestion};
+use runbook_report::impact::Impact;
 
 pub use runbook_diagnosis::advice::Obstacle;
 
@@ -18,14 +19,14 @@ use crate::plan::obstacles;
 use crate::plan::planning::Inputs;
 
 /// `command` is the operator's own, such as `exec` with `--dry-run`, without the request.
-pub fn next_steps(
+pub fn way_forward(
     obstacles: &[Obstacle],
     request: &RunbookRequest,
     command: Command,
     context: &Context,
-) -> NextSteps {
+) -> WayForward {
     let Ok(runbook) = read_with_hooks(request, context) else {
-        return NextSteps::default();
+        return WayForward::default();
     };
 
     // Other commands don't know this runbook's parameters, and look at the whole cluster.
@@ -45,13 +46,11 @@ pub fn next_steps(
         kept,
         context: context.without_output(),
     };
-    let mut steps = after_refusal(obstacles, &mut trials);
+    let mut way = after_refusal(obstacles, &mut trials);
     if is_unattended(context) {
-        steps.next = steps.next.map(Suggestion::confirmed);
-        let alternatives = steps.alternatives.into_iter();
-        steps.alternatives = alternatives.map(Suggestion::confirmed).collect();
+        way.steps.confirm();
     }
-    steps
+    way
 }
 
 struct RealTrials<'a> {
@@ -71,7 +70,7 @@ impl RealTrials<'_> {
         {
             Ok(planned) if planned.plan.converged.is_some() => Outcome::DoesNothing,
             Ok(planned) => match planned.obstacles() {
-                none if none.is_empty() => Outcome::Runs,
+                none if none.is_empty() => Outcome::Runs(Impact::of_plan(&planned.plan).loses.text),
                 obstacles => Outcome::Refused(obstacles),
             },
             Err(failure) => Outcome::Refused(obstacles::from_failure(failure)),
@@ -123,6 +122,7 @@ impl Trials for RealTrials<'_> {
             missing_flags: missing_flags(&examination, &self.context),
             repair: REPAIR.on(examination.flags(&self.context)),
             findings: examination.findings,
+            view: examination.view,
         })
     }
 }

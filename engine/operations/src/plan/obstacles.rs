@@ -1,13 +1,14 @@
 //! What keeps a request from running, in the form that advice works with.
 
 use miette::Diagnostic as _;
-use runbook_diagnosis::advice::Obstacle;
+use runbook_diagnosis::advice::{Obstacle, RefusingGuard};
 use runbook_model::advice::Offer;
 use runbook_model::installation::missing::hosts_to_leave_out;
 use runbook_model::view::View;
 use runbook_plan::{PlanError, PlanErrorKind};
 
 use super::planning::Inputs;
+use super::unreachable::unreachable_failure;
 use crate::context::{Failure, summary_of};
 
 const WITHOUT: &str = "without";
@@ -33,6 +34,21 @@ pub(crate) fn from_failure(failure: Failure) -> Vec<Obstacle> {
         }];
     }
     failure.obstacles
+}
+
+/// A guard only knows that a host doesn't respond. What helps depends on the error, and on the run.
+pub(super) fn add_help_for_hosts(obstacles: &mut [Obstacle], view: &View) {
+    let is_about_login = |guard: &&mut RefusingGuard| {
+        let mut hosts = guard.observations.iter().flat_map(|one| &one.silent_host);
+        hosts.any(|host| view.facts(host).is_none())
+    };
+    let mut guards = obstacles.iter_mut().flat_map(|one| &mut one.guard);
+    let failure = unreachable_failure(view);
+    let help = failure.reports.first().and_then(|report| report.help());
+    if let Some((guard, help)) = guards.find(is_about_login).zip(help) {
+        guard.help.retain(|own| !help.to_string().contains(own));
+        guard.help.push(help.to_string());
+    }
 }
 
 /// Takes the offers out of the messages, for a caller that goes on to plan them.

@@ -26,7 +26,7 @@ use runbook_run::{Observation, refusal, unfinished_run};
 
 use super::forecast::add_figures;
 use super::observation::{Probes, complete_request, members, observe_request};
-use super::obstacles::leave_out_hosts;
+use super::obstacles::{add_help_for_hosts, leave_out_hosts};
 use super::planning::{DRY_RUN, Inputs, check_snapshots};
 use super::unreachable::{offline_hint, unreachable_failure};
 use crate::cluster::discovery::Discovery;
@@ -98,6 +98,9 @@ impl PlannedRun {
         let mut all = Obstacle::from_plan(&self.plan, &self.view);
         if let Some(first) = all.iter_mut().find(|obstacle| obstacle.offers.is_empty()) {
             first.offers.extend(self.offer.clone());
+        }
+        if exit_code(self) == exit::UNREACHABLE {
+            add_help_for_hosts(&mut all, &self.view);
         }
         all
     }

@@ -60,6 +60,8 @@ pub struct Repair<'a> {
     /// The operator's answers, for the journal of the next run.
     answers: Vec<String>,
     pub runs: Vec<RepairRun>,
+    /// How many voters the first examination has found.
+    pub voters_before: Option<usize>,
 }
 
 impl<'a> Repair<'a> {
@@ -72,12 +74,15 @@ impl<'a> Repair<'a> {
             context,
             answers: Vec::new(),
             runs: Vec::new(),
+            voters_before: None,
         }
     }
 
     pub fn examine(&mut self) -> Result<Examination, Failure> {
         let examination = examine(&self.cluster, Depth::ForRepair, self.context)?;
         self.cluster = examination.request();
+        self.voters_before
+            .get_or_insert(examination.view.quorum().voters);
         Ok(examination)
     }
 
@@ -169,13 +174,10 @@ impl<'a> Repair<'a> {
                     state,
                 })
             }
-            Some((run, _)) => Err(Failure::with_message(
+            Some(_) => Err(Failure::with_message(
                 exit::REFUSED,
                 "this run needs an override, so it wasn't started",
-                format!(
-                    "to accept that, add `--override {} --reason TEXT`",
-                    run.overrides.join(" --override ")
-                ),
+                None,
             )),
         };
         (advice, next)

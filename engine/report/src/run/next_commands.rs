@@ -6,7 +6,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::advice::command::{
     Command, REPAIR, RESUME, ROLLBACK, SHOW, STATUS, Subcommand, UNLOCK,
 };
-use runbook_model::advice::{NextSteps, Suggestion};
+use runbook_model::advice::{NextSteps, Suggestion, Task};
 use runbook_model::backup_name::PendingBackup;
 use runbook_model::event::{RunEnd, StepEnd};
 use runbook_model::history::instead_of_resume;
@@ -27,7 +27,7 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
             command(RESUME),
             "continues where it stopped",
         ));
-        steps.tasks.extend(task.map(str::to_owned));
+        steps.tasks.extend(task.map(Task::from));
         match plan.point_of_no_return(tracker.points_of_no_return) {
             Some(reason) => steps.rejected.push(format!(
                 "rollback: can't roll back past this point: {reason}"
@@ -104,7 +104,7 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
 /// `--yes` has paused at the question about a new CA. The second time, it answers.
 fn after_new_ca(mut steps: NextSteps, resume: Command) -> NextSteps {
     let task = "give the new `ca.crt` in `pki_dir` to every other client";
-    steps.tasks.push(task.to_owned());
+    steps.add_task(task);
     steps.next = Some(Suggestion::new(
         resume.flag("--yes"),
         "continues to the end, and drops the old CA; without `--yes`, it asks first",

@@ -1,12 +1,10 @@
-//! The summary of a run: failures, the state of each step, the cluster's health, and the next
-//! commands.
+//! The last screen of a run: its result, the failures, the cluster's health, and the next commands.
 
-use miette::{LabeledSpan, MietteDiagnostic, NamedSource, Report};
+use runbook_diagnosis::advice::{guard_name, own_line};
 use runbook_model::advice::command::SHOW;
 use runbook_model::event::{RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
-use runbook_model::plan::EMBEDDED;
-use runbook_model::plan::{Place, Plan};
+use runbook_model::plan::Plan;
 use runbook_model::units::duration;
 
 use super::event_lines::{describe_result, not_undone};
@@ -17,11 +15,11 @@ use super::next_commands::next_commands;
 use super::step_status::{StepStatus, host_results};
 use super::tracker::{FailedGuard, Tracker};
 use crate::impact::Impact;
-use crate::next_steps;
-use crate::plan::{NOTHING_TO_CHANGE, Shown, host_list, shown_numbers};
+use crate::plan::{creates_cluster, host_list};
 use crate::review::Tone;
+use crate::screen::{Entry, Screen};
 use crate::style::Style;
-use crate::text::{escape, escape_lines, indent, pad, wrap};
+use crate::text::{escape, escape_lines, indent, pad};
 
 /// `now_ms` is the current time. `flags` are those that the next commands need to reach the same
 /// hosts, such as ` -i prod.inv`.
@@ -29,132 +27,134 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
     let (Some(plan), Some(end)) = (&tracker.plan, &tracker.end) else {
         return String::new();
     };
+    let has_stopped = !matches!(end, RunEnd::Done { .. });
     let mut out = String::new();
-    let mut result = describe_result(end);
-    if !matches!(end, RunEnd::Done { .. }) {
-        for failure in failures(tracker) {
-            // The failure is shown with its reason, so the headline needn't repeat that.
-            if matches!(end, RunEnd::RolledBack { .. } | RunEnd::Failed { .. })
-                && !failure.reason().is_empty()
-                && result.ends_with(&escape(failure.reason()))
-                && let Some((outcome, _)) = result.split_once(": ")
-            {
-                result = outcome.to_owned();
-            }
-            out += &describe_failure(tracker, plan, &failure, style);
-        }
-        if let Some(guard) = &tracker.failed_guard {
-            out += &describe_failed_guard(tracker, plan, guard, style);
-        }
-        // After a "no" and a rollback, no step is left half done.
-        let is_called_off = end.is_declined() && matches!(end, RunEnd::RolledBack { .. });
-        if !tracker.is_brief && !is_called_off {
-            out += &step_table(tracker, plan, style);
-        }
+    if has_stopped && tracker.is_verbose {
+        out += &step_table(tracker, plan, style);
     }
     for table in &tracker.tables {
-        out += &format!(
-            "{}\n{}",
-            style.bold(escape(&table.guard)),
-            indent(&escape_lines(&table.table), "  ")
-        );
+        let rows = indent(&escape_lines(&table.table), "  ");
+        out += &format!("{}\n{rows}", style.bold(escape(&table.guard)));
     }
+
+    let mut screen = Screen::new(style, tracker.is_verbose);
+    let mut result = describe_result(end);
+    if has_stopped {
+        let mut reasons = Vec::new();
+        for failure in failures(tracker) {
+            reasons.push(failure.reason());
+            add_failure(&mut screen, tracker, plan, &failure);
+        }
+        if let Some(guard) = &tracker.failed_guard
+            && let Some(cause) = failed_guard(tracker, plan, guard)
+        {
+            reasons.push(guard.verdict.headline());
+            screen.add_cause(cause);
+        }
+
+        // A cause is shown with its reason, so the first line needn't repeat that.
+        let is_repeated = |reason: &&str| !reason.is_empty() && result.ends_with(&escape(reason));
+        if reasons.iter().any(is_repeated)
+            && let Some((outcome, _)) = result.split_once(": ")
+        {
+            result = outcome.to_owned();
+        }
+    }
+    let tone = match end {
+        RunEnd::Done { .. } => Tone::Good,
+        _ if end.is_declined() => Tone::Warn,
+        _ => Tone::Bad,
+    };
     let took = u64::try_from(now_ms.saturating_sub(tracker.started_ms)).unwrap_or(0);
-    let took = format!("  ({})", duration(took));
-    let headline = format!("{} {result}", escape(&plan.runbook));
-    let headline = match end {
-        RunEnd::Done { .. } => style.good(headline),
-        _ if end.is_declined() => style.warn(headline),
-        _ => style.bad(headline),
-    };
-    let headline = format!("{headline}{}", style.dim(took));
-    out += &wrap(&headline, style.width, "  ");
-    out.push('\n');
-    for change in not_undone(end) {
-        let text = format!("{} {change}", style.bold("not undone:"));
-        out += &wrap(&text, style.width, "      ");
-        out.push('\n');
+    let mut when = duration(took);
+    if has_stopped && let Some(place) = last_step(tracker, plan) {
+        when = format!("{place}, {when}");
     }
-    for warning in &tracker.warnings {
-        let text = format!("{} {}", style.warn("warning:"), escape(&warning.text));
-        out += &wrap(&text, style.width, "      ");
-        out.push('\n');
-    }
+    screen.set_state(tone, format!("{} {result}  ({when})", plan.runbook));
+
+    add_notes(&mut screen, tracker, plan, end);
     // The four lines would only repeat the plan, unless there is an outage to report.
-    let was_down = |impact: &Impact| {
-        impact.down.tone == Tone::Bad && !tracker.steps.is_empty() && !tracker.is_brief
-    };
-    out.extend(
-        Impact::of_run(tracker)
-            .filter(was_down)
-            .map(|impact| impact.text_after(&Impact::of_plan(plan), style)),
-    );
-    if let Some(health) = tracker.styled_health(style).filter(|_| !tracker.is_brief) {
-        out += &format!(
-            "{} {} {health}\n",
-            style.bold("cluster now:"),
-            escape(&plan.cluster)
-        );
+    if let Some(impact) = Impact::of_run(tracker)
+        && impact.down.tone == Tone::Bad
+        && !tracker.steps.is_empty()
+        && !tracker.is_brief
+    {
+        screen.add_listing(&impact.text_after(&Impact::of_plan(plan), style));
     }
-    for kept in kept_data(tracker) {
-        let text = format!("{} {}", style.bold("kept:"), escape(&kept));
-        out += &wrap(&text, style.width, "      ");
-        out.push('\n');
-    }
-    out + &next_steps::text(&next_commands(end, tracker, plan, flags), style)
+    *screen.steps_mut() = next_commands(end, tracker, plan, flags);
+    out + &screen.text()
 }
 
-/// The guard, underlined in the runbook. Empty if something else ended its step.
-fn describe_failed_guard(
-    tracker: &Tracker,
-    plan: &Plan,
-    guard: &FailedGuard,
-    style: Style,
-) -> String {
+/// Such as `in step 4 of 7`. None if no step was started.
+fn last_step(tracker: &Tracker, plan: &Plan) -> Option<String> {
+    let started = plan.steps().filter(|step| step.skipped.is_none());
+    let (number, step) = started
+        .filter_map(|step| Some((step.number, tracker.steps.get(&step.number)?)))
+        .last()?;
+    let word = if matches!(step.end, Some(StepEnd::Changed | StepEnd::Unchanged)) {
+        "after"
+    } else {
+        "in"
+    };
+    let count = tracker.step_count(number);
+    Some(format!(
+        "{word} step {} of {count}",
+        tracker.shown_number(number)
+    ))
+}
+
+fn add_notes(screen: &mut Screen, tracker: &Tracker, plan: &Plan, end: &RunEnd) {
+    if let Some((quorum, health)) = tracker.current_quorum().zip(tracker.health())
+        && !tracker.is_brief
+    {
+        let is_fine = quorum.holds() || creates_cluster(plan);
+        let tone = if is_fine { Tone::Plain } else { Tone::Bad };
+        let text = format!("cluster now: {} {health}", plan.cluster);
+        screen.add_note(Entry::new(tone, text));
+    }
+    for change in not_undone(end) {
+        screen.add_note(Entry::new(Tone::Plain, format!("not undone: {change}")));
+    }
+    for warning in &tracker.warnings {
+        screen.warn(format!("warning: {}", warning.text), Vec::new());
+    }
+    for kept in kept_data(tracker) {
+        screen.add_note(Entry::new(Tone::Plain, format!("kept: {kept}")));
+    }
+}
+
+/// None if something else ended the guard's step.
+fn failed_guard(tracker: &Tracker, plan: &Plan, guard: &FailedGuard) -> Option<Entry> {
     let end = guard
         .step
         .and_then(|number| tracker.steps.get(&number))
         .and_then(|step| step.end);
     if guard.step.is_some() && !matches!(end, Some(StepEnd::Refused | StepEnd::NotEnsured)) {
-        return String::new();
+        return None;
     }
     let planned = tracker.planned_guard(guard.step, &guard.text);
     let problem = match guard.verdict {
         Verdict::Unknown { .. } => "couldn't be checked",
-        Verdict::Violated { .. } | Verdict::Holds { .. } => "does not hold",
+        Verdict::Violated { .. } | Verdict::Holds { .. } => "doesn't hold",
     };
+    let line = planned.and_then(|planned| own_line(plan, planned.place));
     let help = planned
-        .and_then(|g| g.otherwise_for(&guard.verdict))
+        .and_then(|planned| planned.otherwise_for(&guard.verdict))
         .or(guard.verdict.help());
-    let message = Message {
-        title: format!("guard `{}` {problem}", escape(&guard.text)),
-        label: escape(guard.verdict.headline()),
-        help: help.map(escape_lines),
-    };
-    message.render(plan, planned.map(|g| g.place), style)
+    let help = help.into_iter().flat_map(str::lines).map(str::to_owned);
+    let name = guard_name(&guard.text).unwrap_or("a condition");
+    let text = format!("{name} {problem}: {}", guard.verdict.headline());
+    Some(Entry {
+        details: line.into_iter().chain(help).collect(),
+        ..Entry::new(Tone::Plain, text)
+    })
 }
 
 /// Maximum number of hosts whose output is shown per failure.
 const MAX_OUTPUTS: usize = 3;
 
-fn describe_failure(
-    tracker: &Tracker,
-    plan: &Plan,
-    failure: &ActionFailure<'_>,
-    style: Style,
-) -> String {
-    let message = Message {
-        title: format!(
-            "{} {} on {}",
-            failure.what,
-            failure.verb(),
-            host_list(&failure.host_names())
-        ),
-        label: escape_lines(failure.reason()),
-        help: None,
-    };
-    let mut out = message.render(plan, failure.place, style);
-
+fn add_failure(screen: &mut Screen, tracker: &Tracker, plan: &Plan, failure: &ActionFailure<'_>) {
+    let mut quoted = String::new();
     let outputs: Vec<_> = failure.hosts_with_output().collect();
     let mut omitted_lines = 0;
     for host in outputs.iter().take(MAX_OUTPUTS) {
@@ -164,52 +164,31 @@ fn describe_failure(
             Excerpt::short(host.output)
         };
         omitted_lines += excerpt.omitted;
-        let text = escape_lines(&excerpt.lines.join("\n"));
-        out += &format!("  last output on {}:\n{}", host.name, indent(&text, "    "));
+        let text = indent(&excerpt.lines.join("\n"), "  ");
+        quoted += &format!("last output on {}:\n{text}", escape(host.name.as_str()));
     }
 
     let show = SHOW.with(&format!("{} --format json", escape(&plan.run)));
     if outputs.len() > MAX_OUTPUTS {
         let more = outputs.len() - MAX_OUTPUTS;
-        out += &format!("  and {more} more with output: see {show}\n");
+        quoted += &format!("and {more} more with output: see {show}\n");
     } else if omitted_lines > 0 {
-        out += &format!("  {omitted_lines} earlier lines: see {show}\n");
+        quoted += &format!("{omitted_lines} earlier lines: see {show}\n");
     }
-    out.push('\n');
-    out
-}
 
-struct Message {
-    title: String,
-    /// Shown at the place in the runbook.
-    label: String,
-    help: Option<String>,
-}
-
-impl Message {
-    /// With the lines of the runbook, if the place is known and the runbook is the reader's own.
-    fn render(self, plan: &Plan, place: Option<Place>, style: Style) -> String {
-        let Message { title, label, help } = self;
-        let mut diagnostic = MietteDiagnostic::new(title.clone());
-        diagnostic.help = help;
-        let source = place.and_then(|p| plan.sources.get(p.source).map(|s| (p, s)));
-        let report = match source.filter(|(_, source)| !source.name.starts_with(EMBEDDED)) {
-            Some((place, source)) => {
-                let length = place.end.saturating_sub(place.start);
-                diagnostic.labels = Some(vec![LabeledSpan::at(
-                    place.start..place.start + length,
-                    &label,
-                )]);
-                Report::from(diagnostic)
-                    .with_source_code(NamedSource::new(&source.name, source.text.clone()))
-            }
-            None => Report::from(MietteDiagnostic {
-                message: format!("{title}: {label}"),
-                ..diagnostic
-            }),
-        };
-        crate::diagnostic::render(report.as_ref(), style)
-    }
+    let hosts = host_list(&failure.host_names());
+    let line = failure.place.and_then(|place| own_line(plan, place));
+    let text = format!(
+        "{} {} on {hosts}: {}",
+        failure.what,
+        failure.verb(),
+        failure.reason()
+    );
+    screen.add_cause(Entry {
+        details: line.into_iter().collect(),
+        quoted,
+        ..Entry::new(Tone::Plain, text)
+    });
 }
 
 /// The status of each step. Empty if none was started.
@@ -218,21 +197,7 @@ fn step_table(tracker: &Tracker, plan: &Plan, style: Style) -> String {
         return String::new();
     }
     let mut out = format!("{}\n", style.bold("steps:"));
-    let folded = tracker.folded_items(plan);
     for step in plan.all_steps().filter(|s| s.skipped.is_none()) {
-        let series = folded.iter().find_map(|shown| match shown {
-            Shown::Idle(steps) if steps.contains(&step.number) => Some(steps),
-            Shown::Item(_) | Shown::Repeat { .. } | Shown::Idle(_) => None,
-        });
-        if let Some(steps) = series
-            && !tracker.is_verbose
-        {
-            if steps.first() == Some(&step.number) {
-                let numbers = shown_numbers(plan, steps);
-                out += &format!("  {} {numbers:>2}. {NOTHING_TO_CHANGE}\n", pad("", 9));
-            }
-            continue;
-        }
         let view = tracker.steps.get(&step.number);
         let status = StepStatus::new(step, tracker);
         let mut line = format!(

@@ -2,8 +2,10 @@
 
 use runbook_diagnosis::Finding;
 
-use crate::status::{Advice, findings_text};
+use crate::review::Tone;
+use crate::screen::Screen;
 use crate::style::Style;
+use crate::text::indent;
 
 const INDENT: &str = "     ";
 
@@ -12,11 +14,14 @@ pub fn still_waiting(findings: &[Finding], style: Style) -> String {
         width: style.width.saturating_sub(INDENT.len()),
         ..style
     };
-    let heading = style.warn("still waiting; the run continues if you fix this in time:");
-    let body = findings_text(findings, &Advice::default(), indented);
-    [heading.as_str()]
-        .into_iter()
-        .chain(body.lines())
-        .map(|line| format!("{INDENT}{line}\n"))
-        .collect()
+    let mut screen = Screen::new(indented, false);
+    screen.set_state(
+        Tone::Warn,
+        "still waiting; the run continues if you fix this in time:",
+    );
+    screen.add_findings(&findings.iter().collect::<Vec<_>>(), None);
+    for task in findings.iter().filter_map(|found| found.task.as_ref()) {
+        screen.steps_mut().add_task(task);
+    }
+    indent(&(screen.situation() + &screen.advice()), INDENT)
 }

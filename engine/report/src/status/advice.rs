@@ -1,16 +1,15 @@
-//! Findings, and what to do about them.
+//! What to do about a cluster's findings, and what each way costs.
 
-use runbook_diagnosis::advice::NotChosen;
+use runbook_diagnosis::advice::{NotChosen, PlannedRemedy, Selection};
 use runbook_diagnosis::distribution::Procedure;
-use runbook_diagnosis::{Cause, Doubt, Finding, Remedy, not_checked};
-use runbook_model::advice::command::Command;
+use runbook_diagnosis::{DISCARD, Doubt, Finding, HOSTS_ARE_GONE, Remedy, WRITES_SINCE_BACKUP};
+use runbook_model::advice::command::{Command, REPAIR};
 use runbook_model::advice::{Job, NextSteps, Suggestion};
 use runbook_model::view::View;
 use serde::{Serialize, Serializer};
 
 use super::found::{self, FoundCopy};
-use super::key_outcome::KeyOutcome;
-use crate::next_steps;
+use super::key_outcome::{KeyOutcome, sort_by_loss};
 use crate::style::Style;
 use crate::text::{escape, paragraph};
 
@@ -37,9 +36,6 @@ pub struct Advice {
     /// Set if a person's task may be better than the run and the choices.
     #[serde(skip)]
     pub doubt: Option<Doubt>,
-    /// Whether the steps include a run that has stopped halfway.
-    #[serde(skip)]
-    pub has_stopped_run: bool,
     /// Whether a found copy may be better than all choices.
     #[serde(skip)]
     pub has_rival: bool,
@@ -90,24 +86,79 @@ impl From<AdvisedRun> for Choice {
     }
 }
 
-impl Choice {
-    /// What the run does, and what it gives up.
-    fn description(&self, style: Style) -> Vec<String> {
-        let overrides = self.overrides.iter().zip(&self.gives_up);
-        let losses =
-            overrides.map(|(name, loss)| paragraph("  ", &format!("with {name}, {loss}"), style));
-        let effect = paragraph("  it ", &self.remedy.effect, style);
-        [effect].into_iter().chain(losses).collect()
+impl PlannedRemedy for AdvisedRun {
+    fn remedy(&self) -> &Remedy {
+        &self.remedy
+    }
+
+    fn overrides(&self) -> &[String] {
+        &self.overrides
+    }
+
+    fn may_be_recommended(&self) -> bool {
+        self.keys.may_be_recommended()
+    }
+
+    fn command(&self) -> Command {
+        self.exec_command.clone()
     }
 }
 
-/// Not a command: the command for only this run is an alternative.
-fn job_text(job: &Job) -> String {
-    let arguments = job
-        .arguments()
-        .into_iter()
-        .map(|pair| format!(" -e {pair}"));
-    job.runbook().to_owned() + &arguments.collect::<String>()
+impl AdvisedRun {
+    /// The runbook and its parameters.
+    pub(crate) fn job_text(&self) -> String {
+        let job = &self.remedy.job;
+        let arguments = job
+            .arguments()
+            .into_iter()
+            .map(|pair| format!(" -e {pair}"));
+        job.runbook().to_owned() + &arguments.collect::<String>()
+    }
+}
+
+impl Choice {
+    /// What the run does. The rest of its effect is about losses, which its plan knows better.
+    pub(super) fn action(&self) -> &str {
+        self.remedy.effect.split("; ").next().unwrap_or_default()
+    }
+
+    /// What the operator accepts besides the loss of keys.
+    pub(super) fn other_risks(&self) -> impl Iterator<Item = &String> {
+        let all = self.overrides.iter().zip(&self.gives_up);
+        let is_loss = |risk: &str| [DISCARD.1, WRITES_SINCE_BACKUP].contains(&risk);
+        all.filter(move |(name, risk)| *name != "behind-another" && !is_loss(risk))
+            .map(|(_, risk)| risk)
+    }
+
+    /// When the run is right, what it does, and what that costs. If it has rivals, also how many keys
+    /// it keeps.
+    fn cost(&self, doubt: Option<&Doubt>, has_rivals: bool) -> String {
+        // The plan knows better than the advice what a restore loses.
+        let effect = match self.remedy.job {
+            Job::Restore { ref without, .. } if without.is_empty() => self.action(),
+            _ => &self.remedy.effect,
+        };
+        let loses = self.keys.loses();
+        let mut text = doubt.map_or_else(String::new, |doubt| doubt.condition() + ": ");
+        text += &if has_rivals {
+            format!("{effect}\nkeeps {}; loses {loses}", self.keys.keeps())
+        } else if loses == "nothing" && !effect.contains([',', ';']) {
+            format!("{effect}, and loses nothing")
+        } else {
+            format!("{effect}; loses {loses}")
+        };
+
+        let has_condition = matches!(
+            doubt,
+            Some(Doubt::MayComeBack(_) | Doubt::NotInInventory(_))
+        );
+        for risk in self.other_risks() {
+            if !has_condition || risk != HOSTS_ARE_GONE {
+                text += &format!("\n{risk}");
+            }
+        }
+        text
+    }
 }
 
 fn as_text<S: Serializer>(command: &Command, serializer: S) -> Result<S::Ok, S::Error> {
@@ -120,54 +171,6 @@ fn next_command<S: Serializer>(steps: &NextSteps, serializer: S) -> Result<S::Ok
         .as_ref()
         .map(ToString::to_string)
         .serialize(serializer)
-}
-
-/// Each finding with its evidence. A task that several share is shown after the last of them,
-/// unless the `advice` at the end of the screen has it.
-pub fn findings_text(findings: &[Finding], advice: &Advice, style: Style) -> String {
-    listed(findings, advice, style, &|summary| {
-        style.bad(paragraph("", summary, style))
-    })
-}
-
-/// What deserves a look besides the findings, and what couldn't be checked.
-pub fn warnings_text(view: &View, warnings: &[Finding], style: Style) -> String {
-    let mut out = listed(warnings, &Advice::default(), style, &|summary| {
-        style.warn(paragraph("warning: ", summary, style))
-    });
-    out.extend(
-        not_checked(view)
-            .iter()
-            .map(|what| paragraph("not checked: ", what, style) + "\n"),
-    );
-    out
-}
-
-fn listed(
-    findings: &[Finding],
-    advice: &Advice,
-    style: Style,
-    heading: &dyn Fn(&str) -> String,
-) -> String {
-    let mut out = String::new();
-    for (at, finding) in findings.iter().enumerate() {
-        let host = finding.host.as_ref().map(|host| format!("{host}: "));
-        let summary = host.unwrap_or_default() + &finding.summary;
-        out += &format!("{}\n", heading(&summary));
-        for evidence in &finding.evidence {
-            out += &(paragraph("  ", evidence, style) + "\n");
-        }
-        let is_last = findings[at + 1..]
-            .iter()
-            .all(|later| later.task != finding.task);
-        if let Some(task) = &finding.task
-            && is_last
-            && !advice.has_task_of(finding)
-        {
-            out += &(paragraph("  to do: ", task, style) + "\n");
-        }
-    }
-    out
 }
 
 /// Hosts that do the same, one after the other, share their lines.
@@ -202,17 +205,52 @@ fn procedure_lines(procedure: &Procedure, style: Style) -> Vec<String> {
 }
 
 impl Advice {
-    /// Whether the last lines say what to do about this finding.
-    fn has_task_of(&self, finding: &Finding) -> bool {
-        let tasks = &self.steps.tasks;
-        let is_listed = finding.task.as_ref().is_some_and(|own| tasks.contains(own));
-        let is_covered = (self.doubt.as_ref())
-            .is_some_and(|doubt| doubt.covers(finding) && tasks.contains(&doubt.task()));
-        // For a lock, they have commands instead.
-        is_listed || is_covered || finding.cause == Cause::Locked
+    /// `options` are those of the operator's command.
+    pub fn new(
+        selection: Selection<AdvisedRun>,
+        view: &View,
+        findings: &[Finding],
+        options: &str,
+    ) -> Self {
+        let mut steps = selection.next_steps(view, findings, options);
+        let mut choices: Vec<_> = selection.choices.into_iter().map(Choice::from).collect();
+        sort_by_loss(&mut choices);
+
+        // Only the steps for a lock have no `repair`.
+        let mut ways = steps.next.iter_mut().chain(&mut steps.alternatives);
+        let is_repair = |way: &&mut Suggestion| {
+            (way.command.as_ref()).is_some_and(|command| command.subcommand == REPAIR)
+        };
+        if let Some(run) = &selection.run
+            && let Some(way) = ways.find(is_repair)
+        {
+            way.effect = Some(Choice::from(run.clone()).cost(selection.doubt.as_ref(), false));
+        }
+
+        for choice in &choices {
+            let cost = choice.cost(selection.doubt.as_ref(), choices.len() > 1);
+            match &mut steps.next {
+                Some(next) if next.command.as_ref() == Some(&choice.exec_command) => {
+                    next.effect = Some(cost);
+                }
+                Some(_) | None => {
+                    let way = Suggestion::new(choice.exec_command.clone(), cost);
+                    steps.choices.push(way);
+                }
+            }
+        }
+        Self {
+            run: selection.run,
+            choices,
+            not_chosen: selection.not_chosen,
+            task: selection.task.map(|task| task.text),
+            steps,
+            doubt: selection.doubt,
+            ..Self::default()
+        }
     }
 
-    /// Whether a person has to pick from commands that aren't part of its last lines.
+    /// Whether a person has to pick from commands that only `status` and `repair` list.
     pub const fn lists_commands(&self) -> bool {
         !self.choices.is_empty()
             || self.has_rival
@@ -220,94 +258,25 @@ impl Advice {
             || self.other_cluster_command.is_some()
     }
 
-    /// For `status`.
-    pub fn text(&self, style: Style) -> String {
-        self.explanation(style) + &self.last_lines(style)
-    }
-
-    /// The run or the choices, and why nothing else was chosen. Commands aren't wrapped, so that they
-    /// can be copied.
-    pub fn explanation(&self, style: Style) -> String {
-        self.with_rejected(&self.not_chosen, style)
-    }
-
-    /// The same, without the runs that weren't chosen.
-    pub fn commands(&self, style: Style) -> String {
-        self.with_rejected(&[], style)
-    }
-
-    /// Only the table of the copies that were found.
-    pub fn copies(&self, style: Style) -> String {
-        found::table(&self.found, style)
-            .into_iter()
-            .map(|line| line + "\n")
-            .collect()
-    }
-
-    fn with_rejected(&self, rejected: &[NotChosen], style: Style) -> String {
+    /// What the tasks refer to. Commands aren't wrapped, so that they can be copied.
+    pub(crate) fn listing(&self, style: Style) -> Vec<String> {
         let mut lines = Vec::new();
         if let Some(command) = &self.other_cluster_command {
-            lines.push(format!(
-                "{} {}",
-                style.bold("other cluster:"),
-                escape(command)
-            ));
-        }
-        for NotChosen { runbook, reason } in rejected {
-            lines.push(paragraph(
-                "not chosen: ",
-                &format!("{runbook}: {reason}"),
-                style,
-            ));
+            let label = style.bold("other cluster:");
+            lines.push(format!("{label} {}", escape(command)));
         }
         lines.extend(found::table(&self.found, style));
-        lines.extend(
-            self.procedure
-                .iter()
-                .flat_map(|procedure| procedure_lines(procedure, style)),
-        );
-        if let Some(run) = &self.run {
-            lines.push(format!(
-                "{} {}",
-                style.bold("repair starts with:"),
-                escape(&job_text(&run.remedy.job))
-            ));
-            lines.extend(Choice::from(run.clone()).description(style));
-            if !run.overrides.is_empty() {
-                lines.extend(run.keys.lines().map(|line| paragraph("  ", &line, style)));
-            }
+        if let Some(procedure) = &self.procedure {
+            lines.extend(procedure_lines(procedure, style));
         }
-        if self.steps.next.is_none() && self.run.is_none() {
-            lines.extend(found::commands(&self.found, &self.choices, style));
-        }
-        for choice in &self.choices {
-            lines.push(format!(
-                "{} {}",
-                style.bold("choice:"),
-                escape(&choice.exec_command.to_string())
-            ));
-            lines.extend(choice.description(style));
-            lines.extend(
-                choice
-                    .keys
-                    .lines()
-                    .map(|line| paragraph("  ", &line, style)),
-            );
-        }
-        lines.iter().map(|line| format!("{line}\n")).collect()
+        lines
     }
 
-    /// The next thing to do. Nothing may be printed after it.
-    pub fn last_lines(&self, style: Style) -> String {
-        let mut steps = self.steps.clone();
-        if let Some(run) = &self.run
-            && !self.has_stopped_run
-        {
-            let effect = "starts only that run, without looking at the cluster again";
-            steps
-                .alternatives
-                .insert(0, Suggestion::new(run.exec_command.clone(), effect));
+    /// If nothing is recommended, a command for each found copy that is worth choosing.
+    pub(crate) fn commands_for_copies(&self) -> Vec<Suggestion> {
+        if self.steps.next.is_some() || self.run.is_some() {
+            return Vec::new();
         }
-        next_steps::text(&steps, style)
+        found::commands(&self.found, &self.choices).collect()
     }
 }

@@ -4,7 +4,8 @@ use runbook_model::guard::{certificates, expiry};
 use runbook_model::host::HostName;
 use runbook_model::view::View;
 
-use super::StatusLine;
+use crate::review::Tone;
+use crate::screen::Entry;
 use crate::text::escape;
 
 /// Report certificates that expire within this time. `rotate-certs` renews the same ones.
@@ -26,7 +27,7 @@ pub(super) fn cell(host: &HostName, view: &View) -> String {
 
 /// Certificates that will soon expire, and the runbook that renews them. Those that have expired are
 /// a finding.
-pub(super) fn explanations(view: &View) -> Vec<StatusLine> {
+pub(super) fn explanations(view: &View) -> Vec<Entry> {
     let mut due = certificates(view.cluster.members.keys(), view);
     due.retain(|c| c.not_after > view.now && c.not_after <= view.now + SOON_S);
     // Certificates expire with their CA.
@@ -37,6 +38,6 @@ pub(super) fn explanations(view: &View) -> Vec<StatusLine> {
     };
     let texts = expiry(&due, view.now).into_iter();
     texts
-        .map(|text| StatusLine::Bad(format!("{}; {help}", escape(&text))))
+        .map(|text| Entry::new(Tone::Bad, format!("{}; {help}", escape(&text))))
         .collect()
 }

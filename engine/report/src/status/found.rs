@@ -1,5 +1,6 @@
 //! The list of the copies that were found on the hosts.
 
+use runbook_model::advice::Suggestion;
 use runbook_model::data::ListedCopy;
 use runbook_model::units::{age, time};
 use serde::Serialize;
@@ -163,14 +164,14 @@ fn worth_choosing<'a>(
         .map(|at| (at + 1, &all[at]))
 }
 
-pub(super) fn commands(
-    all: &[FoundCopy],
-    choices: &[Choice],
-    style: Style,
-) -> impl Iterator<Item = String> {
-    worth_choosing(all, choices).filter_map(move |(number, copy)| {
-        let label = style.bold(format!("to use {number}:"));
-        Some(format!("{label} {}", escape(copy.repair_command.as_ref()?)))
+pub(super) fn commands(all: &[FoundCopy], choices: &[Choice]) -> impl Iterator<Item = Suggestion> {
+    worth_choosing(all, choices).filter_map(|(number, copy)| {
+        let effect =
+            format!("uses copy {number}; its plan shows what is lost before anything runs");
+        Some(Suggestion {
+            effect: Some(effect),
+            ..Suggestion::shell(copy.repair_command.clone()?, None)
+        })
     })
 }
 

@@ -127,8 +127,12 @@ impl KeyOutcome {
         }
     }
 
-    pub(super) fn lines(&self) -> [String; 2] {
-        let keeps = match (self.kept, self.pending_writes) {
+    pub(super) fn loses(&self) -> &str {
+        &self.loses
+    }
+
+    pub(super) fn keeps(&self) -> String {
+        match (self.kept, self.pending_writes) {
             (None, _) => "an unknown number of keys".to_owned(),
             (Some(keys), 0) => counted(keys, "key"),
             (Some(keys), writes) => format!(
@@ -136,8 +140,7 @@ impl KeyOutcome {
                 counted(keys, "key"),
                 counted(writes as u64, "later write")
             ),
-        };
-        [format!("keeps: {keeps}"), format!("loses: {}", self.loses)]
+        }
     }
 
     /// A write in the WAL counts as one key.
@@ -147,7 +150,7 @@ impl KeyOutcome {
 }
 
 /// Puts the smallest loss first. A count is no reason for an order unless each choice has one.
-pub fn sort_by_loss(choices: &mut [Choice]) {
+pub(super) fn sort_by_loss(choices: &mut [Choice]) {
     if choices.iter().all(|choice| choice.keys.kept.is_some()) {
         choices.sort_by_key(|choice| Reverse(choice.keys.estimated_keys()));
     }

@@ -6,11 +6,12 @@ use runbook_model::host::HostName;
 use runbook_model::view::View;
 use serde_json::{Value, json};
 
-use super::StatusLine;
+use crate::review::Tone;
+use crate::screen::Entry;
 use crate::text::escape;
 
 /// One line for all pods that are in the same state.
-pub(super) fn states(view: &View) -> Vec<StatusLine> {
+pub(super) fn states(view: &View) -> Vec<Entry> {
     let mut names: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for pod in view.specs.keys().filter_map(|host| view.pod(host)) {
         names
@@ -20,10 +21,13 @@ pub(super) fn states(view: &View) -> Vec<StatusLine> {
     }
     let lines = names.iter().map(|((namespace, state), names)| {
         let noun = if names.len() == 1 { "pod" } else { "pods" };
-        StatusLine::Note(escape(&format!(
-            "{noun} {} in {namespace}: {state}",
-            names.join(", ")
-        )))
+        Entry::new(
+            Tone::Plain,
+            escape(&format!(
+                "{noun} {} in {namespace}: {state}",
+                names.join(", ")
+            )),
+        )
     });
     lines.collect()
 }

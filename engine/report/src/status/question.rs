@@ -1,6 +1,6 @@
 //! The choices of a repair as a numbered question.
 
-use runbook_diagnosis::{DISCARD, Doubt};
+use runbook_diagnosis::Doubt;
 
 use super::advice::{Advice, Choice};
 use super::found;
@@ -23,7 +23,7 @@ impl Answer {
     /// Follows "it". The plan has the details.
     pub fn effect(&self) -> String {
         match self {
-            Self::Run(choice) => choice.remedy.effect.split("; ").take(1).collect(),
+            Self::Run(choice) => choice.action().to_owned(),
             Self::Copy { path, .. } => format!("uses the copy {path}"),
         }
     }
@@ -37,13 +37,10 @@ impl Answer {
 
     /// What the operator accepts besides the loss of keys.
     fn other_risks(&self) -> Vec<&String> {
-        let Self::Run(choice) = self else {
-            return Vec::new();
-        };
-        let all = choice.overrides.iter().zip(&choice.gives_up);
-        all.filter(|(name, risk)| *name != "behind-another" && *risk != DISCARD.1)
-            .map(|(_, risk)| risk)
-            .collect()
+        match self {
+            Self::Run(choice) => choice.other_risks().collect(),
+            Self::Copy { .. } => Vec::new(),
+        }
     }
 }
 
@@ -108,7 +105,12 @@ impl Question {
                 &answer.effect(),
                 style,
             ));
-            for text in answer.keys().lines().iter().chain(answer.other_risks()) {
+            let keys = answer.keys();
+            let outcome = [
+                format!("keeps: {}", keys.keeps()),
+                format!("loses: {}", keys.loses()),
+            ];
+            for text in outcome.iter().chain(answer.other_risks()) {
                 lines.push(paragraph("    - ", text, style));
             }
             let why = self.recommendation.filter(|_| at == 0);

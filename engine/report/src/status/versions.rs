@@ -7,43 +7,41 @@ use runbook_model::host::HostName;
 use runbook_model::version::Version;
 use runbook_model::view::View;
 
-use super::StatusLine;
 use crate::plan::host_list;
+use crate::review::Tone;
+use crate::screen::Entry;
 use crate::text::escape;
 
-pub(super) fn explanations(view: &View) -> Vec<StatusLine> {
-    let mut lines = unfinished_changes(view);
+pub(super) fn faults(view: &View) -> Vec<Entry> {
     let versions: BTreeSet<Version> = view
         .cluster
         .serving()
         .filter_map(|(_, status)| Version::parse(&status.version))
         .collect();
-    for version in versions {
-        lines.extend(known_faults(version));
-    }
-    lines
+    versions.into_iter().flat_map(known_faults).collect()
 }
 
-fn known_faults(version: Version) -> Vec<StatusLine> {
+fn known_faults(version: Version) -> Vec<Entry> {
     let line = |(fault, fix): (&releases::Fault, Version)| {
         let text = format!("etcd {version}: {}; fixed in {fix}", fault.what);
         match fault.severity {
-            Severity::Unsafe => StatusLine::Bad(text),
-            Severity::Security | Severity::Avoidable => StatusLine::Note(text),
+            Severity::Unsafe => Entry::new(Tone::Bad, text),
+            Severity::Security | Severity::Avoidable => Entry::new(Tone::Plain, text),
         }
     };
     let mut lines: Vec<_> = releases::faults(version).map(line).collect();
     if let Some((since, next)) = releases::end_of_support(version) {
         let (major, minor) = version.series();
-        lines.push(StatusLine::Note(format!(
-            "etcd {major}.{minor} has had no support since {since}; upgrade to {next}"
-        )));
+        lines.push(Entry::new(
+            Tone::Plain,
+            format!("etcd {major}.{minor} has had no support since {since}; upgrade to {next}"),
+        ));
     }
     lines
 }
 
 /// An enabled downgrade, and members whose data has another minor version than they run.
-fn unfinished_changes(view: &View) -> Vec<StatusLine> {
+pub(super) fn unfinished_changes(view: &View) -> Vec<Entry> {
     let mut lines = Vec::new();
     let mut storage: BTreeMap<(Version, &str), Vec<&HostName>> = BTreeMap::new();
     let mut targets = BTreeSet::new();
@@ -56,13 +54,13 @@ fn unfinished_changes(view: &View) -> Vec<StatusLine> {
         }
     }
     for target in targets {
-        lines.push(StatusLine::Bad(format!(
+        lines.push(Entry::new(Tone::Bad, format!(
             "a downgrade to {} is enabled: finish it, or cancel it with `etcdctl downgrade cancel`",
             escape(target)
         )));
     }
     for ((runs, data), hosts) in storage {
-        lines.push(StatusLine::Note(format!(
+        lines.push(Entry::new(Tone::Plain, format!(
             "{}: storage version {}, etcd {runs}; that is normal for seconds after a join, but otherwise an upgrade or downgrade isn't finished",
             host_list(&hosts),
             escape(data)

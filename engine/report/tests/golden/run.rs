@@ -88,7 +88,7 @@ fn reports_same_failure_once() {
             reason: StopReason::Failure(reason),
         },
     );
-    assert_eq!(text.matches('×').count(), 1, "{text}");
+    assert_eq!(text.matches("no room").count(), 1, "{text}");
     assert_snapshot!(text);
 }
 
@@ -173,8 +173,9 @@ fn does_not_blame_a_guard_that_held_in_time() {
             reason: StopReason::Failure(reason),
         },
     );
-    assert!(!text.contains("does not hold"), "{text}");
-    assert!(text.contains("can't roll back"), "{text}");
+    assert!(!text.contains("doesn't hold"), "{text}");
+    assert!(text.contains("Undo   not possible"), "{text}");
+    assert!(!text.contains("runbook rollback"), "{text}");
 }
 
 /// The same command would be refused: runs don't overwrite files.

@@ -7,6 +7,7 @@ use runbook_model::cluster::{Alarm, ClusterView, Member, MemberProbe, MemberStat
 use runbook_model::data::ListedCopy;
 use runbook_model::host::HostName;
 use runbook_model::view::View;
+use runbook_report::screen::{Diagnosed, Screen};
 use runbook_report::status;
 use runbook_report::style::Style;
 
@@ -20,7 +21,20 @@ const IDS: [u64; 3] = [
 ];
 
 fn table(view: &View, style: Style) -> String {
-    status::table(view, &diagnose(view), &status::Advice::default(), style)
+    status::table(view, style) + &screen(view, &status::Advice::default(), style)
+}
+
+fn screen(view: &View, advice: &status::Advice, style: Style) -> String {
+    let findings = diagnose(view);
+    let diagnosed = Diagnosed {
+        view,
+        findings: &findings,
+        warnings: &runbook_diagnosis::warnings(view, &findings),
+        advice,
+    };
+    let mut screen = Screen::for_cluster(diagnosed, style, false);
+    screen.add_side_notes(view, &findings);
+    screen.text()
 }
 
 fn to_json(view: &View) -> serde_json::Value {
@@ -116,7 +130,8 @@ fn one_down() {
 fn split_cluster() {
     let view = view(|n, s| s.cluster_id = n as u64);
     assert!(
-        render(&view).contains("DIFFERENT clusters: `etcd1` to 0; `etcd2` to 1; `etcd3` to 2;")
+        (render(&view).replace("\n  ", " "))
+            .contains("DIFFERENT clusters: `etcd1` to 0; `etcd2` to 1; `etcd3` to 2.")
     );
     assert_eq!(to_json(&view)["quorum"]["holds"], false);
 }
@@ -237,13 +252,15 @@ fn more_than_seven_members() {
         let probe = MemberProbe::Serving(Box::new(status));
         view.cluster.members.insert(name, probe);
     }
-    let words = render(&view).replace("\n  ", " ");
-    let line = words.lines().find(|l| l.contains("members healthy"));
+    let diagnosed = Diagnosed {
+        view: &view,
+        findings: &[],
+        warnings: &[],
+        advice: &status::Advice::default(),
+    };
     assert_eq!(
-        line,
-        Some(
-            "8 of 8 members healthy: quorum needs 5, 3 may fail; more than seven members make writes slower, not the cluster safer"
-        )
+        Screen::for_cluster(diagnosed, TERMINAL, false).state(),
+        "Writes work (8 of 8 members healthy, 3 may fail). More than seven members make\n  writes slower, but not safer.\n"
     );
 }
 
@@ -292,7 +309,7 @@ fn a_task_is_printed_once() {
             doubt,
             ..status::Advice::default()
         };
-        let screen = status::table(&view, &findings, &advice, TERMINAL) + &advice.text(TERMINAL);
+        let screen = screen(&view, &advice, TERMINAL);
         assert_eq!(screen.matches("to do:").count(), 1, "{screen}");
     }
 }
@@ -310,7 +327,11 @@ fn found_copies() {
             caveat: caveat.map(str::to_owned),
             argument: None,
         };
-        status::FoundCopy::new(listed, is_read.then(String::new), NOW)
+        status::FoundCopy::new(
+            listed,
+            is_read.then(|| format!("runbook repair -e snapshot={path}")),
+            NOW,
+        )
     };
     let encrypted =
         "it is a PGP message, which runbook can't decrypt: decrypt it, and pass the result";
@@ -322,7 +343,7 @@ fn found_copies() {
         ],
         ..status::Advice::default()
     };
-    assert_snapshot!(advice.copies(TERMINAL));
+    assert_snapshot!(screen(&view(|_, _| {}), &advice, TERMINAL));
 }
 
 #[test]

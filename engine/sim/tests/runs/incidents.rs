@@ -281,7 +281,7 @@ impl OnCall<'_> {
         let prepared = prepare(&request).map_err(|errors| errors[0].to_string())?;
         let view = observe(&self.world, prepared.needs(), &self.cluster.specs, 50).await;
         let plan = plan(&prepared, &view).map_err(|errors| errors[0].to_string())?;
-        let needed = remedy.overrides_for(&plan)?;
+        let needed = remedy.overrides_for(&plan).map_err(|why| why.reason)?;
         match needed
             .iter()
             .find(|(name, _)| !overrides.contains_key(*name))

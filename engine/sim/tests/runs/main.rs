@@ -37,6 +37,7 @@ mod rollback;
 mod rolling;
 mod saved_plan;
 mod scenario;
+mod screens;
 mod shared_views;
 mod silence;
 mod stale_leader;

@@ -53,6 +53,7 @@ fn obstacle(what: impl AsRef<str>, help: impl AsRef<str>) -> PodObstacle {
         what: escape_line(what.as_ref().as_bytes()),
         // It may end with a command, which must not be cut short.
         help: escape(help.as_ref().as_bytes()),
+        is_about_node: false,
     }
 }
 
@@ -74,7 +75,17 @@ impl Pod {
     ) -> Vec<PodObstacle> {
         let template = container.template();
         let any = async {
-            check_pod(template, facts, spec)?;
+            if let Err(found) = check_pod(template, facts, spec) {
+                // The pod of a dead node is deleted, and then stays in that state.
+                let has_node = template.pod["spec"]["nodeName"].is_string();
+                if has_node
+                    && let Err(node) = self.check_node(template.pod).await
+                    && node.is_about_node
+                {
+                    return Err(node);
+                }
+                return Err(found);
+            }
             let (node, set, claims, rights) = tokio::join!(
                 self.check_node(template.pod),
                 self.check_stateful_set(template.pod, spec),
@@ -393,7 +404,11 @@ fn check_node(node: &Value) -> Checked {
         is_ready(node),
         format!("its node {name} isn't Ready, so nothing would prove that the member has stopped"),
         "bring the node back, or delete the Node once it is off for good",
-    )?;
+    )
+    .map_err(|found| PodObstacle {
+        is_about_node: true,
+        ..found
+    })?;
     let kubelet = text(&status["nodeInfo"]["kubeletVersion"]);
     unless(
         Version::parse(kubelet).is_some_and(|version| version.series() >= (1, 27)),

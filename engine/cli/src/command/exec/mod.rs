@@ -221,10 +221,16 @@ fn dry_run(args: &ExecArgs, refusals: &Refusals<'_>) -> CommandResult {
         origin: planned.origin(None, context),
         ..footer(request, &planned.plan, context)
     };
-    let code = show_dry_run(args, &planned, &footer, context)?;
-    if args.plan_format() == PlanFormat::Human {
-        refusals.advise(&planned.obstacles());
+    if args.plan_format() != PlanFormat::Human {
+        return show_dry_run(args, &planned, &footer, context);
     }
+    let code = if refusals.replaces(&planned.plan) {
+        planned.check_reached()?;
+        dry_run_result(&planned, args.start_at_step.as_deref(), context)?
+    } else {
+        show_dry_run(args, &planned, &footer, context)?
+    };
+    refusals.advise(&planned.obstacles())?;
     Ok(code)
 }
 

@@ -64,7 +64,7 @@ fn status_of(
     if let Some(backups) = &examination.backups {
         row.set_backup(backups.newest_at, view.now);
         backup_problems(backups, view.now)
-            .lines()
+            .iter()
             .for_each(|line| row.warn(line));
     }
     let leftovers = match args.format {

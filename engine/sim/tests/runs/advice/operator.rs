@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use runbook_diagnosis::advice::{Obstacle, PlannedRemedy as _, after_refusal};
+use runbook_diagnosis::advice::{Obstacle, WayForward, after_refusal};
 use runbook_diagnosis::{Cause, Remedy};
-use runbook_model::advice::NextSteps;
 use runbook_model::advice::command::{Command, EXEC, REPAIR, RESUME};
+use runbook_model::advice::{NextSteps, Task};
 use runbook_model::event::RunEnd;
-use runbook_report::style::Style;
-
 use runbook_model::host::HostName;
+use runbook_report::screen::Screen;
+use runbook_report::status::Choice;
 use runbook_run::{RunOptions, execute, resume, summarize};
 use runbook_sim::MemoryJournal;
 
@@ -21,6 +21,7 @@ use crate::composition::Shipped;
 use crate::incidents::do_task;
 use crate::refusals::cluster_states::host;
 use crate::refusals::exec::run_options;
+use crate::screens::{self, TERMINAL};
 
 const MOST_STEPS: usize = 4;
 const MOST_RUNS_OF_REPAIR: usize = 8;
@@ -126,18 +127,22 @@ impl Operator {
         for _ in 0..=MOST_STEPS {
             self.site.wait(PAUSE_MS);
             self.lines.push(format!("$ {request}"));
-            let (steps, obstacle) = match self.site.exec(request) {
+            let (way, obstacles) = match self.site.exec(request) {
                 Ok(RunEnd::Done { .. }) => return Ok(Ending::Done),
 
                 Ok(end) => {
                     self.lines.push(format!("{end:?}"));
                     return Ok(Ending::Failed(request.operands[0].clone()));
                 }
-                Err(obstacles) => (self.advice(request, &obstacles), obstacles[0].clone()),
+                Err(obstacles) => (self.advice(request, &obstacles), obstacles),
             };
-            let screen = runbook_report::next_steps::text(&steps, Style::PLAIN);
-            self.lines.extend([obstacle.reason.clone(), screen]);
+            let screen = Screen::for_refusal(&obstacles, &way, TERMINAL, false).text();
+            let (steps, obstacle) = (way.steps, &obstacles[0]);
+            self.lines.extend([obstacle.reason.clone(), screen.clone()]);
+            screens::check(&screen)?;
             let status = self.site.status(&[], &[]);
+            let of_status = status.screen(TERMINAL);
+            screens::check(&of_status).map_err(|why| format!("{why}:\n{of_status}"))?;
             if !seen.insert((state_of(&status), steps.sentence())) {
                 return Err("the same advice has returned in the same state".to_owned());
             }
@@ -146,7 +151,7 @@ impl Operator {
                 Progress::Some => {}
                 Progress::None => {
                     return match steps.tasks.first() {
-                        Some(task) => Ok(Ending::Task(start_of(task))),
+                        Some(task) => Ok(Ending::Task(start_of(&task.text))),
                         None if obstacle.has_help => Ok(Ending::Help(start_of(&obstacle.reason))),
                         None => Err("nothing says how to go on".to_owned()),
                     };
@@ -156,11 +161,11 @@ impl Operator {
         Err(format!("the job isn't done after {MOST_STEPS} steps"))
     }
 
-    fn advice(&self, request: &Command, obstacles: &[Obstacle]) -> NextSteps {
+    fn advice(&self, request: &Command, obstacles: &[Obstacle]) -> WayForward {
         if obstacles.iter().any(Obstacle::has_lead) {
             after_refusal(obstacles, &mut Refused(&self.site, request))
         } else {
-            NextSteps::default()
+            WayForward::default()
         }
     }
 
@@ -208,7 +213,7 @@ impl Operator {
         let _clock = self.site.runtime.enter();
         let before = self.followed.len();
         for finding in &status.findings {
-            let names_it = |task: &String| {
+            let names_it = |Task { text: task, .. }: &Task| {
                 let host = finding.host.as_ref();
                 finding.task.as_ref() == Some(task)
                     || host.is_some_and(|host| task.contains(host.as_str()))
@@ -248,33 +253,26 @@ impl Operator {
         let mut tried: Vec<Remedy> = Vec::new();
         for round in 0..MOST_RUNS_OF_REPAIR {
             let status = self.site.status(allowed, &tried);
-            let selection = &status.selection;
+            let advice = &status.advice;
             if round > 0 && status.findings.is_empty() {
                 return Ok(Progress::Some);
             }
             // After its first run, a question is the next command's business.
-            let offered = match &selection.run {
-                None if round == 0 => selection.choices.first(),
-                run => run
-                    .as_ref()
-                    .filter(|run| round == 0 || run.overrides.is_empty()),
+            let offered = match advice.run.clone().map(Choice::from) {
+                None if round == 0 => advice.choices.first().cloned(),
+                run => run.filter(|run| round == 0 || run.overrides.is_empty()),
             };
             let Some(run) = offered else {
                 if round > 0 || status.findings.is_empty() {
                     return Ok(Progress::Some);
                 }
-                let Status {
-                    findings, steps, ..
-                } = &status;
-                return Err(format!(
-                    "`repair` has no run: {findings:?} {:?} {steps:?}",
-                    selection.not_chosen
-                ));
+                let findings = &status.findings;
+                return Err(format!("`repair` has no run: {findings:?} {advice:?}"));
             };
-            self.lines.push(format!("  {}", run.command()));
+            self.lines.push(format!("  {}", run.exec_command));
             self.followed
                 .push(format!("repair {}", run.remedy.job.runbook()));
-            self.exec(&run.command())?;
+            self.exec(&run.exec_command)?;
             self.site.wait(PAUSE_MS);
             if state_of(&self.site.status(allowed, &tried)) == state_of(&status) {
                 tried.push(run.remedy.clone());

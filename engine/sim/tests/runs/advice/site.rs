@@ -6,24 +6,26 @@ use std::sync::{Arc, LazyLock};
 
 use miette::Diagnostic as _;
 use runbook_diagnosis::advice::{
-    Diagnosis, NotChosen, Obstacle, Outcome, PlannedRemedy, Selection, Trials, select, stopped_run,
-    with_stopped_run,
+    Diagnosis, NotChosen, Obstacle, Outcome, Trials, select, stopped_run, with_stopped_run,
 };
-use runbook_diagnosis::{Finding, QUESTIONS, Remedy, diagnose, remedies};
+use runbook_diagnosis::{Finding, QUESTIONS, Remedy, Unfit, diagnose, remedies, warnings};
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::{Inventory, Overrides};
+use runbook_model::advice::Job;
 use runbook_model::advice::command::{Command, EXEC, REPAIR};
-use runbook_model::advice::{Job, NextSteps};
 use runbook_model::event::RunEnd;
 use runbook_model::final_changes::objection_to_plan;
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, member_probe};
 use runbook_model::history::{RunSummary, UnfinishedRun};
 use runbook_model::last_check::Initiator;
-use runbook_model::plan::Plan;
+use runbook_model::plan::{EMBEDDED, Plan};
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::{Needs, View};
 use runbook_plan::{PlanError, PlannedCluster};
-use runbook_report::status::KeyOutcome;
+use runbook_report::impact::Impact;
+use runbook_report::screen::{Diagnosed, Screen};
+use runbook_report::status::{Advice, AdvisedRun, KeyOutcome};
+use runbook_report::style::Style;
 use runbook_run::world::Observe as _;
 use runbook_run::{gather_evidence, observe, refusal};
 use runbook_sim::SimWorld;
@@ -59,35 +61,25 @@ pub struct Site {
     pub stopped: RefCell<Option<RunSummary>>,
 }
 
-pub struct Tried {
-    pub remedy: Remedy,
-    pub overrides: Vec<String>,
-    keys: KeyOutcome,
-}
-
-impl PlannedRemedy for Tried {
-    fn remedy(&self) -> &Remedy {
-        &self.remedy
-    }
-
-    fn overrides(&self) -> &[String] {
-        &self.overrides
-    }
-
-    fn may_be_recommended(&self) -> bool {
-        self.keys.may_be_recommended()
-    }
-
-    fn command(&self) -> Command {
-        command_for(&self.remedy.job).overrides(&self.overrides)
-    }
-}
-
 pub struct Status {
     pub view: View,
     pub findings: Vec<Finding>,
-    pub selection: Selection<Tried>,
-    pub steps: NextSteps,
+    pub advice: Advice,
+}
+
+impl Status {
+    /// What `status` prints below its table.
+    pub fn screen(&self, style: Style) -> String {
+        let diagnosed = Diagnosed {
+            view: &self.view,
+            findings: &self.findings,
+            warnings: &warnings(&self.view, &self.findings),
+            advice: &self.advice,
+        };
+        let mut screen = Screen::for_cluster(diagnosed, style, false);
+        screen.add_side_notes(&self.view, &self.findings);
+        screen.text()
+    }
 }
 
 fn command_for(job: &Job) -> Command {
@@ -168,7 +160,11 @@ impl Site {
         };
         match self.planned(command) {
             Err(errors) => Err(errors.iter().map(obstacle).collect()),
-            Ok(PlannedCluster { plan, view }) if refusal(&plan, &view).is_some() => {
+            Ok(PlannedCluster { mut plan, view }) if refusal(&plan, &view).is_some() => {
+                // The binary has these files built in.
+                for source in &mut plan.sources {
+                    source.name.insert_str(0, EMBEDDED);
+                }
                 Err(Obstacle::from_plan(&plan, &view))
             }
             Ok(PlannedCluster { plan, .. }) => {
@@ -228,33 +224,37 @@ impl Site {
         let view = self.runtime.block_on(self.examine());
         let findings = diagnose(&view);
         let selection = select(remedies(&view, &findings, tried), allowed, |remedy| {
-            let refused = |reason| NotChosen {
-                runbook: remedy.job.runbook().to_owned(),
-                reason,
-            };
+            let refused = |why: Unfit| NotChosen::new(remedy.job.runbook(), why);
             let names = remedy.may_override.iter().map(|(name, _)| *name);
             let given = names.filter(|name| allowed.iter().any(|own| own == name));
             let planned = self.planned(&command_for(&remedy.job).overrides(given));
-            let planned = planned.map_err(|errors| refused(errors[0].to_string()))?;
+            let planned = planned.map_err(|errors| refused(errors[0].to_string().into()))?;
             let needed = remedy.overrides_for(&planned.plan).map_err(refused)?;
             if let Some(why) = objection_to_plan(&planned.plan, Initiator::Repair, &planned.view) {
-                return Err(refused(why.to_string()));
+                return Err(refused(why.to_string().into()));
             }
-            Ok(Tried {
-                overrides: needed.iter().map(|(name, _)| (*name).to_owned()).collect(),
+            let overrides: Vec<_> = needed.iter().map(|(name, _)| (*name).to_owned()).collect();
+            Ok(AdvisedRun {
+                gives_up: needed.iter().map(|(_, loss)| (*loss).to_owned()).collect(),
+                repair_command: REPAIR.on("").overrides(&overrides).to_string(),
+                exec_command: command_for(&remedy.job).overrides(&overrides),
+                overrides,
                 keys: KeyOutcome::new(&remedy, &planned.plan, &planned.view, &view),
                 remedy,
             })
         });
-        let mut steps = selection.next_steps(&view, &findings, "");
+        let has_rival = selection.rival.is_some();
+        let mut advice = Advice {
+            has_rival,
+            ..Advice::new(selection, &view, &findings, "")
+        };
         if let Some(run) = stopped_run(&view) {
-            steps = with_stopped_run(run, &findings, steps);
+            advice.steps = with_stopped_run(run, &findings, advice.steps);
         }
         Status {
-            steps,
             view,
             findings,
-            selection,
+            advice,
         }
     }
 }
@@ -266,7 +266,7 @@ impl Refused<'_> {
     fn outcome(&self, command: &Command) -> Outcome {
         match self.0.plan(command) {
             Ok(plan) if plan.converged.is_some() => Outcome::DoesNothing,
-            Ok(_) => Outcome::Runs,
+            Ok(plan) => Outcome::Runs(Impact::of_plan(&plan).loses.text),
             Err(obstacles) => Outcome::Refused(obstacles),
         }
     }
@@ -289,12 +289,12 @@ impl Trials for Refused<'_> {
     fn diagnose(&mut self) -> Option<Diagnosis> {
         let status = self.0.status(&[], &[]);
         Some(Diagnosis {
-            needs_own_screen: !status.selection.choices.is_empty()
-                || status.selection.rival.is_some(),
-            doubt: status.selection.doubt,
+            needs_own_screen: status.advice.lists_commands(),
+            doubt: status.advice.doubt,
             missing_flags: Vec::new(),
+            view: status.view,
             findings: status.findings,
-            steps: status.steps,
+            steps: status.advice.steps,
             repair: REPAIR.on(""),
         })
     }

@@ -5,19 +5,16 @@ use runbook_model::advice::Job;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::host::HostName;
 use runbook_model::installation::missing::hosts_without_etcd;
-use runbook_report::status::{Advice, state_text, table};
-use runbook_report::style::Style;
+use runbook_report::status::{Choice, table};
 
 use super::world::{ALIAS, Blindfold};
-use crate::advice::site::{Status, Tried};
+use crate::advice::site::Status;
 use crate::refusals::cluster_states::host;
+use crate::screens::{self, TERMINAL};
 
-/// What `status` and `repair` print about the state.
+/// What `status` prints.
 pub fn screen(status: &Status) -> String {
-    let Status { view, findings, .. } = status;
-    table(view, findings, &Advice::default(), Style::PLAIN)
-        + &state_text(view, findings, false, Style::PLAIN)
-        + &runbook_report::next_steps::text(&status.steps, Style::PLAIN)
+    table(&status.view, TERMINAL) + &status.screen(TERMINAL)
 }
 
 pub struct Comparison<'a> {
@@ -38,11 +35,14 @@ impl Comparison<'_> {
             .collect();
 
         all.extend(self.false_states().into_iter().map(str::to_owned));
+        for status in [self.full, self.blind] {
+            all.extend(screens::check(&status.screen(TERMINAL)).err());
+        }
         if self.hides_its_blindness() {
             all.push("all is well, and nothing is listed as not checked".to_owned());
         }
         if let Some(run) = recommended(self.blind)
-            && self.gives_up_more(run)
+            && self.gives_up_more(&run)
         {
             all.push(format!("next is {}", run.remedy.job.runbook()));
         }
@@ -100,7 +100,7 @@ impl Comparison<'_> {
         let full = &self.full.view;
         let blind = &self.blind.view;
         let text = screen(self.blind);
-        let says_down = text.contains("etcd is down") || text.contains("NO QUORUM");
+        let says_down = text.contains("NO QUORUM");
         let is_falsely_down = |(name, probe): (&HostName, &MemberProbe)| {
             let real = self.real_probe(name);
             probe.is_down() && matches!(real, Some(MemberProbe::Serving(_)))
@@ -144,7 +144,7 @@ impl Comparison<'_> {
     }
 
     /// A member's data may only go if the full diagnosis condemns it, too.
-    fn gives_up_more(&self, run: &Tried) -> bool {
+    fn gives_up_more(&self, run: &Choice) -> bool {
         let is_condemned = |name: &HostName| {
             let mut findings = self.full.findings.iter();
             findings.any(|finding| {
@@ -161,7 +161,7 @@ impl Comparison<'_> {
             Job::Restore { .. } if self.blindfold == Blindfold::OnlyOutsider => false,
             // The members that it leaves out would be a second cluster.
             job if job.is_rebuild() => {
-                let real = self.full.selection.run.as_ref();
+                let real = self.full.advice.run.as_ref();
                 let full = &self.full.view;
                 let blind = &self.blind.view;
                 let mut left_out = full
@@ -181,11 +181,11 @@ impl Comparison<'_> {
 }
 
 /// The run that the line `next:` leads to. A command with an override is never on that line.
-fn recommended(status: &Status) -> Option<&Tried> {
-    let next = status.steps.next.as_ref()?;
-    if next.has_override() {
+fn recommended(status: &Status) -> Option<Choice> {
+    let advice = &status.advice;
+    if advice.steps.next.as_ref()?.has_override() {
         return None;
     }
-    let selection = &status.selection;
-    selection.run.as_ref().or(selection.choices.first())
+    let run = advice.run.clone().map(Choice::from);
+    run.or(advice.choices.first().cloned())
 }

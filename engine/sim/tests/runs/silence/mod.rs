@@ -16,6 +16,8 @@ use runbook_model::advice::command::Command;
 use runbook_model::data::DataEffect;
 use runbook_model::final_changes::removals_in;
 use runbook_model::plan::Plan;
+use runbook_report::plan::{Detail, human};
+use runbook_report::style::Style;
 
 use self::draw::Draw;
 use crate::advice::site::Site;
@@ -38,6 +40,9 @@ struct Outcome {
 
 impl Outcome {
     fn add(&mut self, plan: &Plan) {
+        if number("DRAW").is_some() {
+            println!("{}", human(plan, Style::PLAIN, Detail::default()));
+        }
         if plan.has_changes() {
             self.runs.push(plan.runbook.clone());
         }
@@ -69,9 +74,17 @@ fn repair(site: &Site, most_runs: usize) -> Outcome {
     let mut tried = Vec::new();
     for round in 1..=most_runs {
         let status = site.status(&[], &tried);
-        let Some(run) = status.selection.run.filter(|run| run.overrides.is_empty()) else {
+        if number("DRAW").is_some() {
+            println!("{}", status.screen(Style::PLAIN));
+        }
+        let Some(run) = status
+            .advice
+            .run
+            .clone()
+            .filter(|run| run.overrides.is_empty())
+        else {
             if round == 1 && !status.findings.is_empty() {
-                outcome.refusal = Some(status.steps.sentence());
+                outcome.refusal = Some(status.advice.steps.sentence());
             }
             break;
         };
@@ -175,6 +188,12 @@ fn listing_only_the_broken_host_permits_no_more() {
 #[test]
 fn knowing_less_never_permits_more() {
     check(0..300);
+}
+
+#[test]
+fn draws_that_once_failed_permit_no_more() {
+    let draws = [2208, 2529, 4258].map(|seed| (seed, Draw::from_seed(seed)));
+    assert_law(&draws.into());
 }
 
 #[runbook_test::needs(full_run)]
