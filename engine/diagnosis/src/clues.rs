@@ -41,6 +41,7 @@ pub(crate) fn add_clues(finding: &mut Finding, spec: &MemberSpec, view: &View) {
     of_unit.retain(is_new);
 
     // The newest line of a unit that keeps failing only says that systemd has given up.
+    let has_exited = supervisors.last_exit().is_some();
     let exit = supervisors.last_exit().filter(is_new);
     let best = match finding.cause {
         Cause::UnitFails => of_unit.clone(),
@@ -53,7 +54,9 @@ pub(crate) fn add_clues(finding: &mut Finding, spec: &MemberSpec, view: &View) {
     for mut kind in other_clues(spec, facts, finding.cause, view) {
         let was_quoted = kind.iter().any(|clue| !is_new(clue));
         kind.retain(is_new);
-        if !was_quoted {
+        // A process that dies without a fatal line leaves only warnings of better times.
+        let is_stale = has_exited && kind.first().is_some_and(|clue| clue.starts_with("etcd, "));
+        if !was_quoted && !is_stale {
             finding.highlights.extend(kind.first().cloned());
         }
         finding.evidence.extend(kind);

@@ -135,6 +135,12 @@ pub(crate) fn complaint(log: &LogFacts) -> Option<Complaint> {
     Some(best)
 }
 
+/// The last error that has a time. [`complaint`] prefers a known one, even from the start before.
+pub(crate) fn newest_error(log: &LogFacts) -> Option<String> {
+    let mut said = since_last_start(log).filter_map(|line| Complaint::from_line(line, None));
+    said.find(|one| one.at_s.is_some()).map(|one| one.text)
+}
+
 /// What a log in an unknown format ends with.
 pub(crate) fn last_line(log: &LogFacts) -> Option<String> {
     last_words(&log.tail.join("\n"))

@@ -157,10 +157,7 @@ fn screen(examination: &Examination, context: &Context) -> Result<Screen, Failur
     let mut screen = Screen::for_cluster(diagnosed, stdout_style(), context.is_verbose());
     screen.add_side_notes(view, findings);
 
-    // If the backups can't be read, the advice was chosen without them.
-    let has_room = screen.has_room(findings);
     if let Some(status) = backups
-        && (has_room || status.unreadable.is_some())
         && let problems @ [_, ..] = &backup_problems(status, view.now)[..]
     {
         let mut help = Vec::new();
@@ -170,7 +167,8 @@ fn screen(examination: &Examination, context: &Context) -> Result<Screen, Failur
         }
         screen.warn(problems.join("; "), help);
     }
-    if has_room {
+    // In an outage, such a snapshot may be all that is left.
+    if context.is_verbose() || Health::new(view, findings) == Health::Works {
         warn_of_leftovers(&mut screen, &leftovers::find(examination, context)?);
     }
     Ok(screen)

@@ -11,7 +11,7 @@ use runbook_model::view::View;
 use super::{Member, quote};
 use crate::clues::distinct;
 use crate::last_error::LastError;
-use crate::log::last_line;
+use crate::log::{last_line, newest_error};
 use crate::supervisors::has_failed;
 use crate::{Cause, Finding};
 
@@ -70,7 +70,11 @@ impl Member<'_> {
         if matches!(probe, MemberProbe::Serving(_)) {
             return finding;
         }
-        let error = LastError::from_log(self.spec, self.view).map(|error| error.evidence());
+        let error =
+            LastError::from_log(self.spec, self.view).map(|error| match newest_error(&facts.log) {
+                Some(newest) if newest != error.complaint.text => quote(&newest),
+                Some(_) | None => error.evidence(),
+            });
         let has_failed = has_failed(&self.spec.host, self.view);
         let last_words = || {
             let line = last_line(&facts.log)?;

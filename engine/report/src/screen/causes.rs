@@ -38,7 +38,8 @@ impl Group<'_> {
                 let kind = if is_verbose || self.findings.len() == 1 {
                     line.clone()
                 } else {
-                    line.replace(|c: char| c.is_ascii_digit(), "")
+                    // The `s` is that of "2 seconds".
+                    line.replace(|c: char| c.is_ascii_digit() || c == 's', "")
                 };
                 if known.contains(&kind) {
                     continue;
@@ -121,6 +122,7 @@ fn brief(finding: &Finding, host: &HostName, view: &View) -> Option<String> {
 
     let stored = view.stored_data(host);
     match stored.and_then(|stored| stored.salvaged.as_ref()) {
+        _ if !matches!(finding.cause, Cause::DamagedDatabase | Cause::DamagedLog) => {}
         Some(Ok(salvaged)) => return Some(format!("{summary}; salvage saves {}", salvaged.saved)),
         Some(Err(why)) => return Some(format!("{summary}; it can't be salvaged: {why}")),
         None => {}

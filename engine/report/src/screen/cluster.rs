@@ -69,14 +69,19 @@ impl Screen {
     }
 
     /// Whether to show what doesn't help with the findings.
-    pub const fn has_room(&self, findings: &[Finding]) -> bool {
+    const fn has_room(&self, findings: &[Finding]) -> bool {
         self.is_verbose || findings.is_empty()
     }
 
     fn add_warnings(&mut self, cluster: Diagnosed<'_>) {
         let Diagnosed { view, findings, .. } = cluster;
         let has_room = self.has_room(findings);
-        for group in grouped(cluster.warnings, |found| found.summary.clone()) {
+
+        // Leases only matter as the possible reason why a member is slow.
+        let is_slow = cluster.warnings.iter().any(|one| one.cause == Cause::Slow);
+        let shown = (cluster.warnings.iter())
+            .filter(|one| one.cause != Cause::ManyLeases || is_slow || self.is_verbose);
+        for group in grouped(shown, |found| found.summary.clone()) {
             let mut details = Vec::new();
             if has_room {
                 details = group.evidence(self.is_verbose);
