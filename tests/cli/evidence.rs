@@ -151,7 +151,7 @@ fn users_and_authentication_are_data() {
     cluster.etcdctl(&["user", "add", "alice:example"]);
     cluster.etcdctl(&["defrag"]);
     let text = ends_with(0, &cluster, &format!("plan restore {OVER_LIVE}"));
-    assert_has(&text, "Loses any write after this plan; 1 user (alice)");
+    assert_has(&text, "Loses 1 user (alice); any write after this plan");
     cluster.etcdctl(&["auth", "enable"]);
     cluster.kill(1);
     let text = ends_with(3, &cluster, "exec restore --yes");

@@ -81,7 +81,7 @@ fn a_plan_keeps_what_it_knows_next_to_programs() {
             "",
             [
                 "clients without a user are refused; unknown for the shell command in step 1",
-                "Loses nothing; unknown for the shell command in step 1",
+                "Loses unknown: it depends on the runbook's own shell command in step 1",
             ],
         ),
         (

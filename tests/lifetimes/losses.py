@@ -14,7 +14,7 @@ from .transcript import Violation, note
 
 FIGURE = re.compile(r"(\d[\d,]*) (?:revisions?|writes?) (?:is|are|would be) lost|are lost \((\d[\d,]*)\)")
 # A plan that has counted keys doesn't show revisions.
-LOSES = re.compile(r"\bDoes restores .*? Loses ((?:\d|nothing so far|any write after).*?) Undo ")
+LOSES = re.compile(r"\bDoes restores .*? Loses ((?:\d|any write after|(?:compared with|any newer)(?:(?! Undo ).)*?; any write after).*?) Undo ")
 KEYS = re.compile(r"(\d[\d,]*) (?:new key|change|leased key|user)")
 DONE, ROLLED_BACK = 0, 5
 

@@ -10,6 +10,7 @@ use runbook_model::plan::{Plan, PlanStep, Strategy};
 use runbook_model::units::duration;
 use serde::Serialize;
 
+use crate::impact::counted;
 use crate::run::Tracker;
 use crate::style::Style;
 use crate::text::{escape, pad, wrap};
@@ -206,7 +207,7 @@ fn describe_comparison(plan: &Plan) -> Option<String> {
             part: Rehearsal::ReadBack { revision, keys, .. },
             ..
         } => Some(match keys {
-            Some(keys) => format!("revision {revision}, {keys} keys"),
+            Some(keys) => format!("revision {revision}, {}", counted(*keys, "key")),
             None => format!("revision {revision} (keys can't be counted without a password)"),
         }),
         _ => None,

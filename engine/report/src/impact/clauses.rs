@@ -172,6 +172,18 @@ fn program_phrase<'a>(plan: &'a Plan, one: &'a PlacedAction<'a>) -> (String, Opt
     }
 }
 
+/// Whether a clause shows the old and the new values of etcd's settings.
+pub(super) fn changes_settings(plan: &Plan, actions: &[PlacedAction<'_>]) -> bool {
+    actions.iter().any(|one| {
+        let member = plan.members.get(&one.work.host);
+        let is_of_settings = |resource| {
+            matches!(resource, Resource::File { path, state }
+                if matches!(file_effect(path, state, member), Some(FileEffect::Settings)))
+        };
+        one.planned.action.resources().any(is_of_settings) && changed_values(one.planned).is_some()
+    })
+}
+
 fn changed_values(planned: &PlannedAction) -> Option<String> {
     let Change::Changes {
         diff: Some(diff), ..

@@ -9,12 +9,15 @@ use runbook_model::data::{Kept, Stake};
 use runbook_model::forecast::RestoredBackup;
 use runbook_model::guard::{Guard, Verdict};
 use runbook_model::plan::Plan;
+use runbook_model::quorum::{Quorum, fault_tolerance};
 use runbook_model::units::age;
 use runbook_model::version::Version;
 
-use super::clauses::{certificates_phrase, clauses};
+use super::clauses::{certificates_phrase, changes_settings, clauses};
 use super::{NOTHING, PlacedAction, Work, and_list, counted};
-use crate::plan::{creates_cluster, host_list, is_temporary};
+use crate::plan::{SIMULATED_DIR, creates_cluster, host_list, is_temporary};
+
+const DEPLOYED_SETTINGS: &str = "the old settings are those that `deploy` writes";
 
 /// Whether the sentence names the cluster and its hosts. Without names, it fits other clusters, too.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -58,13 +61,68 @@ pub(super) fn describe(work: &Work<'_>, naming: Naming) -> String {
     };
     let others = clauses(plan, work.actions.iter().filter(is_named), naming);
     let access = access.map(|access| access.to_string());
-    let all: Vec<_> = main.into_iter().chain(access).chain(others).collect();
+    let guess = main.is_none().then(|| guess_about_others(work)).flatten();
+    let mut all: Vec<_> = main.into_iter().chain(access).chain(others).collect();
+    if let Some(last) = all.last_mut() {
+        last.extend(guess.map(|guess| assuming(plan, &guess)));
+        all.splice(1..1, lost_tolerance(work));
+    }
     match all.join("; ") {
         text if !text.is_empty() => text,
         _ if plan.converged.is_some() => NOTHING.to_owned(),
         _ if work.actions.is_empty() => "changes nothing".to_owned(),
         _ => "makes no lasting change".to_owned(),
     }
+}
+
+/// A note for a clause that rests on a guess. Empty unless the plan is simulated.
+fn assuming(plan: &Plan, guess: &str) -> String {
+    if plan.is_simulated() {
+        format!(" (assuming that {guess})")
+    } else {
+        String::new()
+    }
+}
+
+/// Which members are started, and which old settings are shown, follows from the simulated state.
+fn guess_about_others(work: &Work<'_>) -> Option<String> {
+    let plan = work.plan;
+    let before = plan.quorum_before;
+    let changes_members = work.steps_with(|one| plan.planned_member_change(one.work).is_some());
+    if before.healthy < before.voters && changes_members.is_some() {
+        return plan.forecast.main_assumption.clone();
+    }
+    changes_settings(plan, &work.actions).then(|| DEPLOYED_SETTINGS.to_owned())
+}
+
+/// A run may cause no outage, and still leave a cluster that the next failure takes down.
+fn lost_tolerance(work: &Work<'_>) -> Option<String> {
+    let plan = work.plan;
+    work.steps_with(|one| {
+        plan.member_change_in(one.step, one.work).is_some()
+            || one.planned.action.removed_member().is_some()
+    })?;
+    fewer_failures(plan.quorum_before, plan.steps().last()?.quorum_after)
+}
+
+/// None unless the cluster has quorum afterward, and survives fewer failures than before.
+fn fewer_failures(before: Quorum, after: Quorum) -> Option<String> {
+    let by_size = [before, after].map(|state| fault_tolerance(state.voters));
+    let by_health = [before, after].map(Quorum::can_lose);
+    let [old, new] = if by_size[1] < by_size[0] {
+        by_size
+    } else if by_health[1] < by_health[0] && after.unknown == 0 {
+        by_health
+    } else {
+        return None;
+    };
+    after.holds().then(|| match new {
+        0 => "the cluster then can't survive the failure of a member".to_owned(),
+        _ => format!(
+            "the cluster then survives {} instead of {old}",
+            counted(new as u64, "failed member")
+        ),
+    })
 }
 
 /// No change of etcd goes without saying for another service, such as an API server.
@@ -119,7 +177,8 @@ fn cluster_with_change_of_size(plan: &Plan, naming: Naming) -> String {
     if before == after || before == 0 {
         return cluster_afterwards(plan, naming);
     }
-    format!("{} ({before} -> {after} members)", naming.cluster(plan))
+    let after = counted(after as u64, "member");
+    format!("{} ({before} -> {after})", naming.cluster(plan))
 }
 
 fn restore(work: &Work<'_>, naming: Naming) -> Option<String> {
@@ -140,13 +199,19 @@ fn restore(work: &Work<'_>, naming: Naming) -> Option<String> {
             &plan.forecast.backup,
         ) {
             (Some(Kept::Survivor { host, .. }), _) => {
-                format!("rebuilds {cluster} from the data of {host}")
+                let note = assuming(plan, &format!("{host} has the newest data"));
+                format!("rebuilds {cluster} from the data of {host}{note}")
             }
             (_, Some(backup)) if restores_other_cluster(plan) => format!(
                 "replaces the data of {cluster} with another cluster's: {}",
                 backup_with_keys(backup)
             ),
             (_, Some(backup)) => format!("restores {cluster} to {}", backup_with_keys(backup)),
+            (Some(Kept::Snapshot { path: Some(path) }), _)
+                if plan.is_simulated() && path.starts_with(SIMULATED_DIR) =>
+            {
+                format!("restores {cluster} to a backup (only the real plan shows which)")
+            }
             (Some(Kept::Snapshot { path: Some(path) }), _) => {
                 format!("restores {cluster} to {path}")
             }
@@ -214,7 +279,10 @@ fn membership(work: &Work<'_>, naming: Naming) -> Option<String> {
     Some(match (added.is_empty(), removed.is_empty()) {
         _ if creates_cluster(plan) && starts => format!("creates {cluster}"),
         (true, true) => return None,
-        (false, true) => format!("adds {new} to {cluster}"),
+        (false, true) => {
+            let note = assuming(plan, &format!("the member list lacks only {new}"));
+            format!("adds {new} to {cluster}{note}")
+        }
         (true, false) => format!("removes {old} from {cluster}"),
         // The same name doesn't show that it is the same host.
         _ if new == old && !old_urls.iter().any(|url| new_urls.contains(url)) => format!(
@@ -270,6 +338,9 @@ fn version(work: &Work<'_>, naming: Naming) -> Option<String> {
     if !versions.is_empty() {
         text += &format!(", by way of {}", and_list(&versions));
     }
+    if !old.is_empty() {
+        text += &assuming(plan, &format!("{from} runs now"));
+    }
     Some(text)
 }
 
@@ -308,7 +379,8 @@ fn new_urls(work: &Work<'_>, naming: Naming) -> Option<String> {
             moves.push(format!("{host} ({})", urls.join(", ")));
         }
     }
-    (!moves.is_empty()).then(|| format!("moves {}", and_list(&moves)))
+    let note = assuming(work.plan, "these are the old URLs");
+    (!moves.is_empty()).then(|| format!("moves {}{note}", and_list(&moves)))
 }
 
 fn peer_urls(action: &Action) -> Option<String> {
@@ -318,5 +390,29 @@ fn peer_urls(action: &Action) -> Option<String> {
             ..
         } => Some(peer_urls.join(",")),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Quorum, fewer_failures};
+
+    #[test]
+    fn says_when_the_cluster_survives_fewer_failures() {
+        let text = |before: (usize, usize), after| {
+            let [before, after] = [before, after].map(|(healthy, voters)| Quorum {
+                voters,
+                healthy,
+                unknown: 0,
+            });
+            fewer_failures(before, after).unwrap_or_default()
+        };
+        assert!(text((3, 3), (1, 1)).contains("can't survive"));
+        assert!(text((3, 3), (2, 3)).contains("can't survive"));
+        assert!(text((0, 3), (1, 1)).contains("can't survive"));
+        assert!(text((5, 5), (3, 3)).ends_with("1 failed member instead of 2"));
+        for (before, after) in [((4, 4), (3, 3)), ((2, 3), (3, 3)), ((3, 3), (0, 3))] {
+            assert_eq!(text(before, after), "");
+        }
     }
 }

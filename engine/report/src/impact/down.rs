@@ -15,9 +15,13 @@ use runbook_model::step_quorum::StepQuorum;
 use runbook_model::units::{bytes, day, duration};
 
 use super::endpoints::add_lost_endpoints;
-use super::{Measured, NOT_AT_ALL, PlacedAction, Statement, Work};
-use crate::plan::{NO_MEMBER, creates_cluster, host_list, starts_without_cluster};
+use super::{Measured, NOT_AT_ALL, PlacedAction, Statement, Work, counted};
+use crate::plan::{absence, creates_cluster, host_list, starts_without_cluster};
 use crate::review::Tone;
+
+/// When it stops, etcd waits for open streams: 5 s, and twice the election timeout, which is 1 s by
+/// default. A rehearsal has no clients, so it can't measure that.
+const STOP_WITH_WATCHES_S: u64 = 7;
 
 pub(super) fn lowest_quorum(plan: &Plan) -> Option<Quorum> {
     let steps = plan.step_quorums().into_iter().map(|step| step.lowest);
@@ -34,7 +38,7 @@ pub(super) fn predict(work: &Work<'_>) -> Measured {
         let why = if creates_cluster(plan) {
             "there is no cluster yet"
         } else {
-            NO_MEMBER
+            absence(plan)
         };
         let text = format!("{NOT_AT_ALL}: {why}");
         return (Statement::new(Tone::Good, text), Some(0));
@@ -45,13 +49,29 @@ pub(super) fn predict(work: &Work<'_>) -> Measured {
         .position(|step| step.lowest.voters > 0 && step.lowest.is_lost())
     {
         _ if is_down_anyway(work) => without_outage(work, None),
-        _ if was_down => with_outage(work, outage(plan, &steps, None)),
+        _ if was_down || rebuilds_unseen_cluster(plan) => {
+            with_outage(work, outage(plan, &steps, None))
+        }
         Some(first) => {
             let number = plan.shown_number(steps[first].step.number);
             with_outage(work, outage(plan, &steps[first..], Some(number)))
         }
         None => without_outage(work, lowest_quorum(plan)),
     }
+}
+
+/// Whether the run brings quorum to a cluster that is down as far as can be seen: no member that was
+/// checked serves, and only the others could still be a quorum.
+pub(super) fn rebuilds_unseen_cluster(plan: &Plan) -> bool {
+    let before = plan.quorum_before;
+    let seems_down = before.healthy == 0 && before.unknown < before.voters && !before.is_lost();
+    let last = plan.steps().last();
+    seems_down && last.is_some_and(|step| step.quorum_after.holds())
+}
+
+pub(super) fn unless_unseen_serve(before: Quorum) -> String {
+    let members = counted(before.unknown as u64, "member");
+    format!("unless the {members} that couldn't be checked still serve")
 }
 
 /// Adds what else is down besides etcd. The API servers may stop long before it does.
@@ -65,18 +85,23 @@ fn with_outage(work: &Work<'_>, (mut statement, outage_ms): Measured) -> Measure
 /// `steps` are those from the loss of quorum on. `first` is the number of the step that loses
 /// quorum, or None if the cluster is down already.
 fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> Measured {
-    let start = first.map_or_else(
-        || "now".to_owned(),
-        |n| format!("completely, from step {n}"),
-    );
-    let last = steps.iter().rfind(|step| step.lowest.is_lost());
-    let Some(last) = last.filter(|last| !last.step.quorum_after.is_lost()) else {
+    let start = match (first, plan.quorum_before) {
+        (Some(number), _) => format!("completely, from step {number}"),
+        (None, before) if before.is_lost() => "now".to_owned(),
+        (None, before) => format!("now, {}", unless_unseen_serve(before)),
+    };
+    let is_down = |state: Quorum| match first {
+        None if !plan.quorum_before.is_lost() => !state.holds(),
+        _ => state.is_lost(),
+    };
+    let last = steps.iter().rfind(|step| is_down(step.lowest));
+    let Some(last) = last.filter(|last| !is_down(last.step.quorum_after)) else {
         let text = format!("{start}, and no step is known to bring quorum back");
         return (Statement::new(Tone::Bad, text), None);
     };
     let number = plan.shown_number(last.step.number);
     let (period, about) = match first {
-        None => (format!("now; back after step {number}"), "in about"),
+        None => (format!("{start}; back after step {number}"), "in about"),
         Some(first) if first == number => {
             (format!("completely, during step {number}"), "for about")
         }
@@ -95,11 +120,12 @@ fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> Measur
             };
             let (took, day) = (duration(rehearsal.took_ms), day(rehearsal.at_s));
             format!(
-                ", {about} {took} by the rehearsal of {day}{size}, plus the stop and an election"
+                ", {about} {took} by the rehearsal of {day}{size}, plus an election and the stop, which takes about {STOP_WITH_WATCHES_S} s if clients are watching"
             )
         }
         (Some(_), None) if Platform::from_members(plan.members.values()).has_own_host() => {
-            format!(" ({REHEARSE} estimates how long)")
+            let rehearse = REHEARSE.with("restore.etcdrb -i INV");
+            format!(" ({rehearse} estimates how long)")
         }
         _ => " (duration unknown)".to_owned(),
     };

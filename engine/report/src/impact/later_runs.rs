@@ -2,7 +2,7 @@
 
 use runbook_model::later_run::LaterRun;
 
-use super::{Impact, Statement, and_list};
+use super::{Impact, NOTHING, Statement, and_list};
 use crate::review::Tone;
 
 impl Impact {
@@ -27,11 +27,10 @@ impl Impact {
         names.dedup();
         // Whoever reads only the first words must not take them for the whole.
         let unknown = |own: Statement| {
-            let text = format!(
-                "unknown for {}; in this run: {}",
-                and_list(&names),
-                own.text
-            );
+            let mut text = format!("unknown for {}", and_list(&names));
+            if own.text != NOTHING {
+                text += &format!("; in this run: {}", own.text);
+            }
             Statement::new(own.tone.max(Tone::Warn), text)
         };
         Self {

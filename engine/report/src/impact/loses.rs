@@ -1,4 +1,7 @@
 //! The data that a run gives up.
+//!
+//! A reader may stop after the first words, so the line begins with the worst thing that may be true.
+//! No part says "nothing": that word stands alone, if there is no part.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +11,7 @@ use runbook_model::change::ClusterChange;
 use runbook_model::data::loss::includes_later_writes;
 use runbook_model::data::{Kept, Stake, UserLoss};
 use runbook_model::forecast::{CountedCopy, KeyCount, KeyLoss};
+use runbook_model::guard::{Guard, Harm};
 use runbook_model::host::HostName;
 use runbook_model::key_restore::{KeyRestore, KeyWrite};
 use runbook_model::plan::Plan;
@@ -34,17 +38,31 @@ pub(super) fn describe(work: &Work<'_>) -> Part {
     }
     parts.extend(resources.filter_map(of_resource));
     parts.extend(changed_data_files(work));
+    parts.extend(of_programs(work));
+    worst_first(parts)
+}
+
+fn worst_first(mut parts: Vec<Part>) -> Part {
     let keys = parts.iter().map(|(_, keys)| *keys).sum();
     parts.dedup();
-    let known = match parts.iter().map(|(part, _)| part.tone).max() {
-        None => Statement::new(Tone::Good, NOTHING),
-        Some(tone) => {
-            let texts: Vec<_> = parts.into_iter().map(|(part, _)| part.text).collect();
-            Statement::new(tone, texts.join("; "))
-        }
+
+    // A doubt may hide any loss, so it comes before a small loss that is known.
+    parts.sort_by_key(|(part, keys)| match (part.tone, keys) {
+        (Tone::Bad, _) => 0,
+        (_, None) => 1,
+        (_, Some(_)) => 2,
+    });
+    let Some(tone) = parts.iter().map(|(part, _)| part.tone).max() else {
+        return (Statement::new(Tone::Good, NOTHING), keys);
     };
-    // `leaves etcd` says nothing about keys.
-    work.except_programs((known, keys), |_| true)
+    let texts: Vec<_> = parts.into_iter().map(|(part, _)| part.text).collect();
+    (Statement::new(tone, texts.join("; ")), keys)
+}
+
+/// This includes the programs with `leaves etcd`, which says nothing about keys.
+fn of_programs(work: &Work<'_>) -> Option<Part> {
+    let steps = work.steps_with(|one| work.plan.is_unpredictable(one.planned))?;
+    Some((Statement::depends_on_program(&steps), None))
 }
 
 fn changed_data_files(work: &Work<'_>) -> Option<Part> {
@@ -118,7 +136,7 @@ fn of_written_keys(writes: &[&KeyRestore]) -> Vec<Part> {
             ..KeyLoss::default()
         };
         // The keys that it creates may be another cluster's, so they needn't have been deleted here.
-        parts.push(of_keys(&loss, None));
+        parts.extend(of_keys(&loss, None));
     }
     parts
 }
@@ -150,7 +168,10 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
         }),
     };
     let lacking = lacking_hosts(plan, &stake);
-    let uncounted = |text: String| (Statement::new(Tone::Bad, text), None);
+    if gives_up.is_none() {
+        return Vec::new();
+    }
+
     let others = plan.forecast.other_copies.iter();
     let others = others.filter_map(|copy| of_other_copy(plan, copy));
     let more: Vec<_> = plan
@@ -170,22 +191,24 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
             "any writes that are only on {lacking} (not counted)"
         ))
     };
+    let left_out = of_left_out_voters(plan, &stake);
     let mut parts = match stake.kept {
-        _ if gives_up.is_none() => return Vec::new(),
         Kept::Nothing => vec![uncounted(all_keys(work))],
         Kept::Snapshot { .. } => of_restore(plan, !lacking.is_empty(), &more, later)
             .into_iter()
             .collect(),
         Kept::Survivor { ref host, .. } => match (counted, later) {
-            (Some(loss), _) => of_survivor(host, loss, &more, later),
+            (Some(loss), _) => of_survivor(host, loss, later),
             (None, Some(later)) if lacking.is_empty() => vec![uncounted(later.to_owned())],
             (None, Some(later)) => vec![only_on_lacking(), uncounted(later.to_owned())],
             (None, None) if !lacking.is_empty() => vec![only_on_lacking()],
             (None, None) if more.iter().any(|(part, _)| part.tone == Tone::Bad) => Vec::new(),
+            // Whatever the survivor has missed is then on the voters that are left out.
+            (None, None) if left_out.is_some() && stake.hosts.len() == 1 => Vec::new(),
             (None, None) => {
-                let mut text = format!("unknown whether {host} got the last writes");
-                if more.is_empty() {
-                    text = format!("{}; {text}", nothing_compared(plan));
+                let mut text = format!("possibly the last writes, if {host} missed them");
+                if more.is_empty() && left_out.is_none() {
+                    text += &format!("; it has all that {} have", compared_copies(plan));
                 }
                 vec![(Statement::new(Tone::Warn, text), None)]
             }
@@ -194,27 +217,62 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
         Kept::Others | Kept::Elected => Vec::new(),
     };
     parts.extend(more);
-    let absent = Vec::from_iter(
-        plan.members
-            .keys()
-            .filter(|host| !stake.hosts.contains(host)),
-    );
-    if stake.snapshot().is_some() && !absent.is_empty() && !plan.quorum_before.holds() {
-        parts.push(uncounted(format!(
-            "any writes that are only on {}",
-            host_list(&absent)
-        )));
-    }
+    parts.extend(left_out);
+    parts.extend(of_v2_store(plan));
     parts
 }
 
+fn uncounted(text: String) -> Part {
+    (Statement::new(Tone::Bad, text), None)
+}
+
+/// Without a quorum that serves, a voter that takes no part in the run may have the newest writes.
+fn of_left_out_voters(plan: &Plan, stake: &Stake) -> Option<Part> {
+    let replaces_data = matches!(stake.kept, Kept::Snapshot { .. } | Kept::Survivor { .. });
+    if !replaces_data || plan.quorum_before.holds() {
+        return None;
+    }
+    let hosts = plan.members.keys();
+    let left_out: Vec<_> = hosts.filter(|host| !stake.hosts.contains(host)).collect();
+    let mut places = Vec::new();
+    if !left_out.is_empty() {
+        places.push(host_list(&left_out));
+    }
+
+    // The plan has no names for the voters that aren't among its members.
+    if let unnamed @ 1.. = plan.quorum_before.voters.saturating_sub(plan.members.len()) {
+        let members = counted(unnamed as u64, "member");
+        places.push(format!("{members} that this run leaves out"));
+    }
+    let text = format!("any writes that are only on {}", places.join(" or on "));
+    (!places.is_empty()).then(|| uncounted(text))
+}
+
+/// `lost_keys` only counts the keys of the v3 API.
+fn of_v2_store(plan: &Plan) -> Option<Part> {
+    let keys = plan
+        .requires
+        .iter()
+        .find_map(|planned| match &planned.guard {
+            Guard::Harmless {
+                harm: Harm::V2Keys { .. },
+            } => Some("all keys"),
+            Guard::Harmless {
+                harm: Harm::UnreadV2Keys { .. },
+            } => Some("any keys"),
+            _ => None,
+        })?;
+    let text = format!("{keys} of the v2 API");
+    Some((Statement::new(Tone::Bad, text), Some(0)))
+}
+
 /// After a split brain, a key that only the survivor has may be new there, or deleted on the other side.
-fn of_survivor(host: &HostName, loss: &KeyLoss, more: &[Part], later: Option<&str>) -> Vec<Part> {
+fn of_survivor(host: &HostName, loss: &KeyLoss, later: Option<&str>) -> Vec<Part> {
     let lost = KeyLoss {
         deleted: 0,
         ..loss.clone()
     };
-    let mut parts = Vec::from_iter(beside(more, &lost, later));
+    let mut parts = Vec::from_iter(of_keys(&lost, later));
     if loss.deleted > 0 {
         let text = format!(
             "clients get {} that only {host} has, even if deleted elsewhere",
@@ -239,7 +297,7 @@ fn lacking_hosts(plan: &Plan, stake: &Stake) -> String {
     )
 }
 
-/// None if `more` says all that is lost.
+/// None if nothing is lost, or if `more` says all that is.
 fn of_restore(plan: &Plan, has_gap: bool, more: &[Part], later: Option<&str>) -> Option<Part> {
     let unknown =
         |why: &str| format!("all writes since the backup; the keys were not counted: {why}");
@@ -247,7 +305,7 @@ fn of_restore(plan: &Plan, has_gap: bool, more: &[Part], later: Option<&str>) ->
         (Some(KeyCount::Counted(loss)), _) if restores_other_cluster(plan) => {
             return Some(of_other_cluster(loss, later));
         }
-        (Some(KeyCount::Counted(loss)), _) => return beside(more, loss, later),
+        (Some(KeyCount::Counted(loss)), _) => return of_keys(loss, later),
         (
             Some(KeyCount::Unknown {
                 why,
@@ -262,11 +320,9 @@ fn of_restore(plan: &Plan, has_gap: bool, more: &[Part], later: Option<&str>) ->
             later?.to_owned()
         }
         (None, Some(_)) if !has_gap && !plan.quorum_before.holds() => {
-            let mut text = format!(
-                "{}; unknown whether there were later writes",
-                nothing_compared(plan)
-            );
-            text.extend(later.map(|later| format!("; {later}")));
+            let mut text = "possibly writes after the backup".to_owned();
+            text.extend(later.map(|later| format!(", and {later}")));
+            text += &format!("; it has all that {} have", compared_copies(plan));
             return Some((Statement::new(Tone::Warn, text), None));
         }
         (None, _) => "all writes since the backup; the keys were not counted".to_owned(),
@@ -290,30 +346,17 @@ fn of_other_cluster(loss: &KeyLoss, later: Option<&str>) -> Part {
 }
 
 /// A write may also lie where no one has looked, so this names the copies that were compared.
-fn nothing_compared(plan: &Plan) -> String {
+fn compared_copies(plan: &Plan) -> String {
     let others = match plan.forecast.other_copies.as_slice() {
         [] => String::new(),
-        [one] => format!(" or {}", one.name),
-        several => format!(" or {} other copies", several.len()),
+        [one] => format!(" and {}", one.name),
+        several => format!(" and {} other copies", several.len()),
     };
-    format!("nothing that the members' data directories{others} have")
+    format!("the members' data directories{others}")
 }
 
 const fn is_nothing(loss: &KeyLoss) -> bool {
     loss.new + loss.changed + loss.leased == 0 && loss.incomplete.is_none()
-}
-
-/// Like [`of_keys`], but it doesn't say "nothing" if `more` is lost.
-fn beside(more: &[Part], loss: &KeyLoss, later: Option<&str>) -> Option<Part> {
-    if more.is_empty() || !is_nothing(loss) {
-        return Some(of_keys(loss, later));
-    }
-    let texts: Vec<_> = later
-        .map(str::to_owned)
-        .into_iter()
-        .chain(returning_keys(loss))
-        .collect();
-    (!texts.is_empty()).then(|| (Statement::new(Tone::Warn, texts.join("; ")), Some(0)))
 }
 
 fn returning_keys(loss: &KeyLoss) -> Option<String> {
@@ -332,7 +375,7 @@ fn of_other_copy(plan: &Plan, CountedCopy { name, keys }: &CountedCopy) -> Optio
         }
         KeyCount::Counted(loss) if is_nothing(loss) => (Tone::Bad, returning_keys(loss)?),
         KeyCount::Counted(loss) => {
-            let (statement, _) = of_keys(loss, None);
+            let (statement, _) = of_keys(loss, None)?;
             (statement.tone, statement.text)
         }
         KeyCount::Unknown { why, .. } => (Tone::Bad, format!("not counted ({why})")),
@@ -378,8 +421,9 @@ fn of_users(loss: &UserLoss) -> Vec<Part> {
         .collect()
 }
 
-/// `later` names the writes that are lost although they couldn't be counted yet.
-fn of_keys(loss: &KeyLoss, later: Option<&str>) -> Part {
+/// `later` names the writes that are lost although they couldn't be counted yet. None if the
+/// keys stay as they are.
+fn of_keys(loss: &KeyLoss, later: Option<&str>) -> Option<Part> {
     let prefixes = loss.prefixes.iter();
     let prefixes =
         Vec::from_iter(prefixes.map(|one| format!("{} {}", one.prefix, grouped(one.keys))));
@@ -400,19 +444,58 @@ fn of_keys(loss: &KeyLoss, later: Option<&str>) -> Part {
         .filter(|(count, _)| *count > 0)
         .map(|(_, text)| text);
     let lost = and_list(&Vec::from_iter(lost.chain(later.map(str::to_owned))));
-    let (tone, mut text) = match (total, &loss.incomplete) {
-        (0, Some(why)) => (
-            Tone::Warn,
-            format!("unknown: no newer key was found, but {why}"),
-        ),
-        (0, None) if later.is_some() => (Tone::Warn, format!("nothing so far, but {lost}")),
-        (0, None) => (Tone::Good, NOTHING.to_owned()),
-        (_, Some(why)) => (Tone::Bad, format!("at least {lost} ({why})")),
-        (_, None) => (Tone::Bad, lost),
+    let (tone, lost) = match (total, &loss.incomplete) {
+        (0, Some(why)) => {
+            let mut text = format!("possibly keys that were not counted ({why})");
+            text.extend(later.map(|later| format!(", and {later}")));
+            (Tone::Warn, Some(text))
+        }
+        (0, None) => (Tone::Warn, later.map(str::to_owned)),
+        (_, Some(why)) => (Tone::Bad, Some(format!("at least {lost} ({why})"))),
+        (_, None) => (Tone::Bad, Some(lost)),
     };
-    text.extend(returning_keys(loss).map(|keys| format!("; {keys}")));
-    (
-        Statement::new(tone, text),
+    let texts: Vec<_> = lost.into_iter().chain(returning_keys(loss)).collect();
+    if texts.is_empty() {
+        return None;
+    }
+    Some((
+        Statement::new(tone, texts.join("; ")),
         loss.incomplete.is_none().then_some(total),
-    )
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{KeyLoss, Statement, Tone, of_keys, worst_first};
+
+    #[test]
+    fn a_loss_comes_before_a_doubt_and_a_doubt_before_a_small_loss() {
+        let part = |tone, text, keys| (Statement::new(tone, text), keys);
+        let (line, keys) = worst_first(vec![
+            part(Tone::Warn, "history", Some(0)),
+            part(Tone::Warn, "doubt", None),
+            part(Tone::Bad, "2 keys", Some(2)),
+        ]);
+        assert_eq!((&*line.text, keys), ("2 keys; doubt; history", None));
+    }
+
+    #[test]
+    fn nothing_stands_alone() {
+        let line = |deleted, incomplete: Option<&str>, later| {
+            let loss = KeyLoss {
+                deleted,
+                incomplete: incomplete.map(str::to_owned),
+                ..KeyLoss::default()
+            };
+            let (line, _) = worst_first(of_keys(&loss, later).into_iter().collect());
+            line.text
+        };
+        assert_eq!(line(0, None, None), "nothing");
+        assert_eq!(line(1, None, None), "1 deleted key comes back");
+        assert_eq!(line(0, None, Some("later writes")), "later writes");
+        assert_eq!(
+            line(0, Some("too slow"), Some("later writes")),
+            "possibly keys that were not counted (too slow), and later writes"
+        );
+    }
 }

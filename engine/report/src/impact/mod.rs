@@ -55,6 +55,12 @@ impl Statement {
         Self::new(Tone::Warn, format!("unknown: {why}"))
     }
 
+    fn depends_on_program(steps: &str) -> Self {
+        Self::unknown(&format!(
+            "it depends on the runbook's own shell command in {steps}"
+        ))
+    }
+
     fn with_doubt(self, doubt: &str) -> Self {
         Self::new(self.tone.max(Tone::Warn), format!("{}; {doubt}", self.text))
     }
@@ -244,9 +250,7 @@ impl<'p> Work<'p> {
             return (known, figure);
         };
         let statement = if self.actions.iter().all(is_open) && known.tone == Tone::Good {
-            Statement::unknown(&format!(
-                "it depends on the runbook's own shell command in {steps}"
-            ))
+            Statement::depends_on_program(&steps)
         } else {
             known.with_doubt(&format!("unknown for the shell command in {steps}"))
         };
@@ -255,7 +259,7 @@ impl<'p> Work<'p> {
 }
 
 /// `a, b and c`.
-fn and_list(parts: &[String]) -> String {
+pub(crate) fn and_list(parts: &[String]) -> String {
     match parts {
         [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
         _ => parts.concat(),

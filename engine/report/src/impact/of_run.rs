@@ -6,7 +6,7 @@ use runbook_model::plan::{HostWork, PlanStep};
 use runbook_model::units::duration;
 
 use super::{Impact, NOT_AT_ALL, Naming, Statement, Work, does, down, loses, undo};
-use crate::plan::{NO_MEMBER, creates_cluster, starts_without_cluster};
+use crate::plan::{absence, creates_cluster, starts_without_cluster};
 use crate::review::Tone;
 use crate::run::Tracker;
 
@@ -86,10 +86,16 @@ fn measured_outage(tracker: &Tracker, work: &Work<'_>) -> (Statement, Option<u64
         let why = if creates_cluster(work.plan) {
             "there was no cluster before"
         } else {
-            NO_MEMBER
+            absence(work.plan)
         };
         let text = format!("{NOT_AT_ALL}: {why}");
         return (Statement::new(Tone::Good, text), Some(0));
+    }
+    // The journal can't show when such an outage began.
+    if down::rebuilds_unseen_cluster(work.plan) && seen.outage_ms().is_none() {
+        let unless = down::unless_unseen_serve(work.plan.quorum_before);
+        let text = format!("already before the run, {unless}");
+        return (Statement::new(Tone::Warn, text), None);
     }
     let Some(outage_ms) = seen.outage_ms().filter(|_| !down::is_down_anyway(work)) else {
         return down::without_outage(work, seen.lowest);

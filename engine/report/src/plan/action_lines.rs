@@ -5,18 +5,19 @@ use runbook_model::backup_name::PendingBackup;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::{Change, Plan, PlanStep, PlannedAction};
 
+use super::made_up::DRY_RUN;
 use super::programs::{beside_summary, shell_program};
 use super::selection::{authors_undo, creates_directory};
 use super::settings::describe_diff;
-use super::{Detail, change_effect, change_sign, host_list, lacks_undo};
+use super::{Detail, change_effect, change_sign, host_list, lacks_undo, without_made_up_id};
 use crate::text::replace_word;
 
 /// An action with the same effect on one or more hosts.
 pub struct ActionLine<'a> {
     /// The action on the first host.
     pub action: &'a PlannedAction,
-    /// What it does. If there are several hosts, `{host}` stands for each one's name, here and
-    /// below.
+    /// What it does. If there are several hosts, `{host}` stands for each one's name in paths and
+    /// programs, here and below.
     pub what: String,
     pub effect: String,
     /// The program of a `shell`, if `what` doesn't show all of it.
@@ -38,15 +39,36 @@ impl<'a> ActionLine<'a> {
             _ if plan.is_authors_program(action) => beside_summary(action),
             _ => (summary, None),
         };
-        Self {
+        let mut line = Self {
             action,
             what,
-            effect: effect(action, detail),
+            effect: effect(plan, action, detail),
             program,
             undo: undo.reduce(|all, next| all + "\n" + &next),
             hosts: vec![host],
             diffs: Vec::from_iter(changed_file_diff(action).map(|diff| (host, diff))),
+        };
+        for text in line.texts() {
+            *text = without_made_up_id(plan, text);
         }
+        line
+    }
+
+    /// In a sentence, a placeholder looks like a mistake.
+    fn with_hosts_in_words(mut self, plan: &Plan) -> Self {
+        if plan.is_authors_program(self.action) {
+            return self;
+        }
+        let noun = match self.action.action {
+            Action::ChangeCluster { .. } | Action::SaveSnapshot { .. } => "the member",
+            _ => "the host",
+        };
+        let words = self.what.split(' ');
+        let words: Vec<_> = words
+            .map(|word| if word == "{host}" { noun } else { word })
+            .collect();
+        self.what = words.join(" ");
+        self
     }
 
     fn texts(&mut self) -> impl Iterator<Item = &mut String> {
@@ -118,7 +140,10 @@ pub fn action_lines<'a>(plan: &Plan, step: &'a PlanStep, detail: Detail) -> Vec<
         }
         lines.append(&mut own);
     }
-    lines.into_iter().map(|(_, line)| line).collect()
+    let lines = lines.into_iter();
+    lines
+        .map(|(_, line)| line.with_hosts_in_words(plan))
+        .collect()
 }
 
 fn creates(plan: &Plan, host: &HostName, dir: &str) -> bool {
@@ -163,7 +188,7 @@ fn join_certificates(lines: &mut Vec<ActionLine<'_>>, member: &MemberSpec, is_ne
 
 /// A rewritten file shows its settings instead of its sizes. A restore and a backup only show the
 /// first part of their effect: a cluster's ID and a manifest are details.
-fn effect(planned: &PlannedAction, detail: Detail) -> String {
+fn effect(plan: &Plan, planned: &PlannedAction, detail: Detail) -> String {
     let effect = change_effect(&planned.change);
     let (main, more) = planned.change.parts();
     match planned.action.resources().next() {
@@ -177,6 +202,14 @@ fn effect(planned: &PlannedAction, detail: Detail) -> String {
                 ..
             },
         ) if !detail.verbose && !saves_to_store(planned) => main.unwrap_or(effect).to_owned(),
+        // The new name has the ID of the run, which a dry run doesn't know.
+        Some(Resource::DataDir {
+            change: DataDirChange::Archived,
+            ..
+        }) if !detail.verbose && plan.run.starts_with(DRY_RUN) => match effect.split_once(" -> ") {
+            Some((size, _)) => format!("{size}, kept on the host"),
+            None => effect.to_owned(),
+        },
         Some(Resource::File {
             state: FileState::Written { .. },
             ..

@@ -14,7 +14,8 @@ use runbook_model::view::View;
 use super::summary::summarize;
 use super::{
     Detail, SIMULATED, Shown, creates_cluster, describe_idle, describe_quorum, fold_repeats,
-    health_before, host_list, is_temporary, passed_guards, programs_run, shown_numbers,
+    health_before, host_list, is_temporary, leave_out_idle, passed_guards, programs_run,
+    shown_numbers, without_made_up_id,
 };
 use crate::impact::Impact;
 use crate::review::{ActionRow, Tone, step_row};
@@ -39,7 +40,10 @@ pub fn human(plan: &Plan, style: Style, detail: Detail) -> String {
     };
     out += &page.guards(&plan.requires, "  ");
     out.push('\n');
-    out + &items(page, fold_repeats(plan, detail), plan.quorum_before) + &footer(page)
+    let mut shown = fold_repeats(plan, detail);
+    let left_out = leave_out_idle(plan, &mut shown);
+    out += &items(page, shown, plan.quorum_before);
+    out + &footer(page, left_out)
 }
 
 /// A plan, and how it is shown.
@@ -167,7 +171,8 @@ fn header(plan: &Plan, style: Style, detail: Detail) -> String {
         .filter(|p| detail.shows_parameter(plan, p))
     {
         let from = style.dim(format!("({})", escape(p.from.as_str())));
-        out += &fact(&p.name, &format!("{}  {from}", escape(&p.value)));
+        let value = escape(&without_made_up_id(plan, &p.value));
+        out += &fact(&p.name, &format!("{value}  {from}"));
     }
     if let Some(text) = passed_guards(plan).filter(|_| !detail.verbose) {
         out += &fact(
@@ -459,7 +464,8 @@ fn diff_lines(diff: &str, style: Style, margin: &str) -> String {
         .collect()
 }
 
-fn footer(page: Page<'_>) -> String {
+/// `left_out` names the steps that aren't shown.
+fn footer(page: Page<'_>, left_out: Option<String>) -> String {
     let Page {
         plan,
         style,
@@ -478,6 +484,9 @@ fn footer(page: Page<'_>) -> String {
         out += &page.line("", &format!("{} {text}", style.warn("THEN RUN:")));
     }
     out.push('\n');
+    if let Some(steps) = left_out {
+        out += &page.line("", &style.dim(format!("Not shown: {steps}.")));
+    }
     if !detail.diff && plan.actions().any(has_file_diff) {
         out += &format!("{}\n", style.dim("--diff shows how the files change."));
     }

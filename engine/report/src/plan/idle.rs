@@ -1,11 +1,12 @@
-//! Steps that find nothing to change share one line, in the plan, the progress and the report. They
-//! keep their numbers, because `--start-at-step` and JSON use them.
+//! Steps that find nothing to change. A plan leaves them out, and in the progress and the report, each
+//! series of them shares a line. They keep their numbers, because a run may find work in them after all.
 
 use std::collections::BTreeSet;
 
 use runbook_model::plan::{Change, Plan, PlanItem, PlanStep};
 
 use super::{Detail, Shown};
+use crate::impact::and_list;
 
 pub(crate) const NOTHING_TO_CHANGE: &str = "nothing to change";
 
@@ -42,6 +43,32 @@ pub(crate) fn fold_idle<'p>(
         }
     }
     folded
+}
+
+/// Removes the idle steps, and returns a note that explains the gaps in the numbers. If there are no
+/// other steps, they stay, because they show why there is nothing to do.
+pub(crate) fn leave_out_idle(plan: &Plan, items: &mut Vec<Shown<'_>>) -> Option<String> {
+    let is_step = |shown: &Shown<'_>| matches!(shown, Shown::Item(PlanItem::Step(_)));
+    if !items.iter().any(is_step) {
+        return None;
+    }
+
+    let mut numbers = Vec::new();
+    let mut count = 0;
+    items.retain(|shown| {
+        let Shown::Idle(steps) = shown else {
+            return true;
+        };
+        numbers.push(shown_numbers(plan, steps));
+        count += steps.len();
+        false
+    });
+    let numbers = and_list(&numbers);
+    match count {
+        0 => None,
+        1 => Some(format!("step {numbers}, which changes nothing")),
+        _ => Some(format!("steps {numbers}, which change nothing")),
+    }
 }
 
 /// `nothing to change in "Stop etcd" (stopped)`: which steps are idle, and what they have found.

@@ -4,6 +4,7 @@ mod action_lines;
 mod human;
 mod idle;
 mod later_runs;
+mod made_up;
 mod programs;
 mod repeats;
 mod selection;
@@ -15,7 +16,9 @@ pub use action_lines::describe_undo;
 pub(crate) use action_lines::{ActionLine, action_lines, with_host_placeholder};
 pub use human::{brief, human, preamble, refused, remaining_steps};
 pub(crate) use human::{describe_on_failure, describe_order};
-pub(crate) use idle::{NOTHING_TO_CHANGE, describe_idle, fold_idle, shown_numbers};
+pub(crate) use idle::{NOTHING_TO_CHANGE, describe_idle, fold_idle, leave_out_idle, shown_numbers};
+pub(crate) use made_up::without_made_up_id;
+pub use made_up::{DRY_RUN, SIMULATED_DIR};
 pub(crate) use programs::{without_known_script, without_repeated_script};
 pub(crate) use repeats::{Shown, fold_repeats};
 pub use selection::{Detail, lacks_undo};
@@ -24,7 +27,7 @@ pub use summary::{PlanSummary, Readiness, readiness, summarize};
 
 use runbook_model::guard::Guard;
 use runbook_model::host::HostName;
-use runbook_model::plan::{Change, Plan, PlannedGuard};
+use runbook_model::plan::{Change, Plan, PlanItem, PlannedGuard};
 use runbook_model::quorum::{Quorum, quorum};
 
 pub use self::later_runs::describe_later_run;
@@ -66,7 +69,8 @@ pub fn json(plan: &Plan) -> Result<String, serde_json::Error> {
 
 /// The plan as Markdown, short enough for a GitHub comment.
 pub fn markdown(plan: &Plan, detail: Detail, footer: Option<&Footer>) -> String {
-    crate::review::markdown(&review(plan, detail, footer), footer)
+    let footer = footer.map(|footer| approved(plan, footer));
+    crate::review::markdown(&review(plan, detail, footer.as_ref()), footer.as_ref())
 }
 
 /// The plan as a self-contained HTML page.
@@ -75,7 +79,17 @@ pub fn html(
     detail: Detail,
     footer: Option<&Footer>,
 ) -> Result<String, minijinja::Error> {
-    crate::review::html(&review(plan, detail, footer), footer)
+    let footer = footer.map(|footer| approved(plan, footer));
+    crate::review::html(&review(plan, detail, footer.as_ref()), footer.as_ref())
+}
+
+/// Whoever approves a document has answered its questions, and its command may run without a
+/// terminal. But `--yes` would also answer for later runs, which only a saved plan doesn't start.
+fn approved(plan: &Plan, footer: &Footer) -> Footer {
+    let is_question = |item: &PlanItem| matches!(item, PlanItem::Confirm { .. });
+    let starts_later_runs = !plan.then.is_empty() && footer.digest.is_none();
+    let is_answered = plan.items.iter().any(is_question) && !starts_later_runs;
+    footer.with_yes(is_answered && !plan.is_simulated())
 }
 
 fn review(plan: &Plan, detail: Detail, footer: Option<&Footer>) -> Review {
@@ -136,14 +150,16 @@ pub(crate) const SIMULATED: &str = "no host was contacted, and this plan can't b
 pub(crate) const NO_CLUSTER: &str = "no cluster yet";
 
 /// The same for other runs on blank hosts. A cluster may exist elsewhere, or may have been lost.
-pub(crate) const NO_MEMBER: &str = "no member on these hosts";
+const NO_MEMBER: &str = "no member on these hosts";
 
 /// What stands for the quorum while the hosts have no member.
 pub(crate) fn absence(plan: &Plan) -> &'static str {
     if creates_cluster(plan) {
         NO_CLUSTER
-    } else {
+    } else if plan.forecast.has_no_cluster {
         NO_MEMBER
+    } else {
+        "no member is running"
     }
 }
 
@@ -152,8 +168,8 @@ pub(crate) fn health_before(plan: &Plan) -> String {
     if creates_cluster(plan) {
         let members = counted(plan.quorum_before.voters as u64, "member");
         format!("{NO_CLUSTER}, will be created with {members}")
-    } else if plan.forecast.has_no_cluster {
-        NO_MEMBER.to_owned()
+    } else if starts_without_cluster(plan) {
+        absence(plan).to_owned()
     } else {
         describe_quorum(plan.quorum_before)
     }
@@ -161,7 +177,18 @@ pub(crate) fn health_before(plan: &Plan) -> String {
 
 /// Whether the hosts have no member when the run starts, so that there is no quorum to miss.
 pub(crate) fn starts_without_cluster(plan: &Plan) -> bool {
-    plan.forecast.has_no_cluster || creates_cluster(plan)
+    plan.forecast.has_no_cluster || creates_cluster(plan) || is_for_hosts_without_etcd(plan)
+}
+
+/// A stored plan lacks `has_no_cluster`. But one that requires etcd's ports to be free on all hosts,
+/// and starts no member, isn't about a cluster.
+fn is_for_hosts_without_etcd(plan: &Plan) -> bool {
+    let covers_all = |guard: &Guard| matches!(guard, Guard::PortsFree { members } if plan.members.keys().all(|host| members.contains(host)));
+    let has_free_ports = |guard: &PlannedGuard| guard.demands(covers_all) && guard.verdict.holds();
+    plan.quorum_before.voters > 0
+        && plan.quorum_before.healthy == 0
+        && plan.requires.iter().any(has_free_ports)
+        && plan.steps().all(|step| step.quorum_after.healthy == 0)
 }
 
 /// Whether this is a first deploy: there is no member on any host, and a step requires that.

@@ -9,6 +9,8 @@ use runbook_model::plan::{Parameter, Plan, PlanStep, PlannedAction, PlannedGuard
 use runbook_model::reasons::ValueSource;
 use runbook_model::unstored_diffs::reveal;
 
+use crate::impact::counted;
+
 /// How much of a plan is shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Detail {
@@ -110,36 +112,69 @@ pub(crate) fn checked_guards(plan: &Plan) -> impl Iterator<Item = &PlannedGuard>
         .filter(move |guard| !skipped.iter().any(|other| std::ptr::eq(*other, *guard)))
 }
 
-/// `8 hold now, 9 are checked during the run`. None if there is nothing to count.
+/// `hold now: reachable, disk-free; 9 more are checked during the run`. None if there are no such guards.
 pub(crate) fn passed_guards(plan: &Plan) -> Option<String> {
     let holds = |guard: &&PlannedGuard| matches!(*guard.verdict, Verdict::Holds { .. });
     // What the plan has fixed isn't checked again.
     let (fixed, later): (Vec<_>, Vec<_>) = checked_guards(plan)
         .skip(plan.requires.len())
         .partition(|planned| planned.guard.is_constant());
-    let now = plan.requires.iter().chain(fixed).filter(holds).count();
-    let later = later.len();
-    let count = |count, one: &str, many: &str| match count {
-        0 => None,
-        1 => Some(format!("1 {one}")),
-        _ => Some(format!("{count} {many}")),
-    };
-    let parts = [
-        if plan.is_simulated() {
-            count(now, "is assumed to hold", "are assumed to hold")
-        } else {
-            count(now, "holds now", "hold now")
-        },
-        count(
-            later,
-            "is checked during the run",
-            "are checked during the run",
-        ),
-    ];
-    parts
-        .into_iter()
-        .flatten()
-        .reduce(|now, later| format!("{now}, {later}"))
+    let holding = plan.requires.iter().chain(fixed).filter(holds);
+    let names = guard_names(holding.map(|guard| guard.text.as_str()));
+
+    let mut parts = Vec::new();
+    let mut more = "";
+    if !names.is_empty() {
+        let state = match names.len() {
+            _ if plan.is_simulated() => "assumed to hold",
+            1 => "holds now",
+            _ => "hold now",
+        };
+        parts.push(format!("{state}: {}", names.join(", ")));
+        more = " more";
+    }
+    match later.len() {
+        0 => {}
+        1 => parts.push(format!("1{more} is checked during the run")),
+        count => parts.push(format!("{count}{more} are checked during the run")),
+    }
+    (!parts.is_empty()).then(|| parts.join("; "))
+}
+
+/// Each name once, without its arguments. Conditions have no names, and their own lines show them.
+fn guard_names<'p>(texts: impl Iterator<Item = &'p str>) -> Vec<String> {
+    let mut names = Vec::new();
+    let mut conditions = 0;
+    for text in texts {
+        match guard_name(text) {
+            Some(name) if names.iter().any(|known| known == name) => {}
+            Some(name) => names.push(name.to_owned()),
+            None => conditions += 1,
+        }
+    }
+    if conditions > 0 {
+        names.push(counted(conditions, "condition"));
+    }
+    names
+}
+
+/// None unless the text is one guard, such as `not all-serving(up(members))`.
+fn guard_name(text: &str) -> Option<&str> {
+    let (name, arguments) = text.split_at(text.find('(').unwrap_or(text.len()));
+    let word = name.strip_prefix("not ").unwrap_or(name);
+    let is_word = !word.is_empty()
+        && word
+            .chars()
+            .all(|c| c.is_alphanumeric() || "-_".contains(c));
+
+    // Only the last character may close the first parenthesis.
+    let mut depth = 0;
+    let end = arguments.char_indices().find(|(_, c)| {
+        depth += i32::from(*c == '(') - i32::from(*c == ')');
+        depth == 0
+    });
+    let is_one_call = end.is_none_or(|(at, _)| at + 1 == arguments.len());
+    (is_word && is_one_call).then_some(name)
 }
 
 /// Whether it creates a directory that doesn't exist yet. Only then does its undo remove one.
@@ -197,4 +232,24 @@ pub fn lacks_undo(plan: &Plan, planned: &PlannedAction) -> bool {
         resource.is_backup() || resource == Resource::Unknown && !plan.is_authors_program(planned)
     };
     planned.is_permanent() && !planned.action.resources().any(is_harmless)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn names_each_guard_once_and_counts_conditions() {
+        let texts = [
+            "reachable(members)",
+            "reachable(up(others))",
+            "not all-serving(members)",
+            "clocks-agree",
+            "count(members) >= 3",
+            "reachable(a) or reachable(b)",
+            "lag < 5",
+        ];
+        assert_eq!(
+            super::guard_names(texts.into_iter()).join(", "),
+            "reachable, not all-serving, clocks-agree, 3 conditions"
+        );
+    }
 }

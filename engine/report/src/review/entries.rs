@@ -9,7 +9,8 @@ use serde::Serialize;
 use super::Tone;
 use crate::plan::{
     ActionLine, Detail, Shown, action_lines, change_sign, describe_idle, describe_order,
-    fold_repeats, shown_numbers, without_known_script, without_repeated_script,
+    fold_repeats, leave_out_idle, shown_numbers, without_known_script, without_made_up_id,
+    without_repeated_script,
 };
 use crate::run::{StepStatus, Tracker, host_results};
 
@@ -101,10 +102,14 @@ pub(super) fn entries(plan: &Plan, detail: Detail, tracker: Option<&Tracker>) ->
     };
     let failure_steps = plan.failure_steps.iter().filter_map(entry);
     // Each round of a run has a result of its own.
-    let items = match tracker {
+    let mut items = match tracker {
         Some(_) if detail.verbose => plan.items.iter().map(Shown::Item).collect(),
         Some(tracker) => tracker.folded_items(plan),
         None => fold_repeats(plan, detail),
+    };
+    let left_out = match tracker {
+        Some(_) => None,
+        None => leave_out_idle(plan, &mut items),
     };
     items
         .into_iter()
@@ -134,6 +139,7 @@ pub(super) fn entries(plan: &Plan, detail: Detail, tracker: Option<&Tracker>) ->
                 ),
             })
         })
+        .chain(left_out.map(|steps| mark(Tone::Plain, "Not shown", &steps)))
         .chain(heading)
         .chain(failure_steps)
         .collect()
@@ -232,12 +238,12 @@ fn action_row(plan: &Plan, step: &PlanStep, line: &ActionLine<'_>) -> ActionRow 
         lists_keys: action
             .resources()
             .any(|one| matches!(one, Resource::Keys { .. })),
-        diffs: diff_rows(&line.diffs),
+        diffs: diff_rows(plan, &line.diffs),
     }
 }
 
 /// One diff if it's the same on all hosts, else one per host.
-fn diff_rows(diffs: &[(&HostName, &str)]) -> Vec<DiffRow> {
+fn diff_rows(plan: &Plan, diffs: &[(&HostName, &str)]) -> Vec<DiffRow> {
     let all_equal = diffs.windows(2).all(|pair| pair[0].1 == pair[1].1);
     let shown = if all_equal {
         diffs.len().min(1)
@@ -249,7 +255,7 @@ fn diff_rows(diffs: &[(&HostName, &str)]) -> Vec<DiffRow> {
         .map(|(host, text)| DiffRow {
             host: (!all_equal || diffs.len() == 1).then(|| host.to_string()),
             size: diff_size(text),
-            text: (*text).to_owned(),
+            text: without_made_up_id(plan, text),
         })
         .collect()
 }

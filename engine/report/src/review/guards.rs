@@ -6,6 +6,7 @@ use runbook_model::units::duration;
 use serde::Serialize;
 
 use super::Tone;
+use crate::plan::without_made_up_id;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct GuardCheckRow {
@@ -80,7 +81,11 @@ pub(super) fn placed_guards(plan: &Plan) -> Vec<PlacedGuard<'_>> {
 
 /// The guards with the verdicts that the plan expects.
 pub(super) fn planned_guards(plan: &Plan) -> Vec<GuardCheckRow> {
-    placed_guards(plan).iter().map(planned_row).collect()
+    let mut rows: Vec<_> = placed_guards(plan).iter().map(planned_row).collect();
+    for row in &mut rows {
+        row.text = without_made_up_id(plan, &row.text);
+    }
+    rows
 }
 
 fn planned_row(placed: &PlacedGuard<'_>) -> GuardCheckRow {

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::Tone;
 use super::entries::{change_tone, diff_size};
-use crate::plan::{change_effect, change_sign};
+use crate::plan::{change_effect, change_sign, without_made_up_id};
 use crate::run::{HostView, Tracker, host_status};
 
 #[derive(Clone, Debug, Serialize)]
@@ -87,13 +87,14 @@ fn host_row(plan: &Plan, host: &HostName, tracker: Option<&Tracker>) -> HostRow 
         row.changes += changes;
         row.unknown += unknown;
         row.steps
-            .push(host_step(step, number, host, &work.actions, tracker));
+            .push(host_step(plan, step, number, host, &work.actions, tracker));
     }
     row.at = numbers.join(", ");
     row
 }
 
 fn host_step(
+    plan: &Plan,
     step: &PlanStep,
     number: usize,
     host: &HostName,
@@ -111,7 +112,7 @@ fn host_step(
             .enumerate()
             .map(|(index, action)| HostAction {
                 outcome: view.flatten().and_then(|v| describe_outcome(v, index)),
-                ..host_action(action)
+                ..host_action(plan, action)
             })
             .collect(),
     }
@@ -140,16 +141,17 @@ fn describe_outcome(view: &HostView, index: usize) -> Option<String> {
     })
 }
 
-fn host_action(action: &PlannedAction) -> HostAction {
+fn host_action(plan: &Plan, action: &PlannedAction) -> HostAction {
+    let shown = |text: &str| without_made_up_id(plan, text);
     let diff = match &action.change {
-        Change::Changes { diff, .. } => diff.clone(),
+        Change::Changes { diff, .. } => diff.as_deref().map(shown),
         _ => None,
     };
     HostAction {
         sign: change_sign(&action.change),
         tone: change_tone(&action.change),
-        what: action.summary.clone(),
-        effect: change_effect(&action.change).to_owned(),
+        what: shown(&action.summary),
+        effect: shown(change_effect(&action.change)),
         outcome: None,
         size: diff.as_deref().map(diff_size),
         diff,

@@ -18,14 +18,21 @@ pub fn fleet_html(
     review: &FleetReview,
     footer: Option<&Footer>,
 ) -> Result<String, minijinja::Error> {
+    let footer = footer.map(|footer| footer.with_yes(review.needs_confirmation));
     let examples: Vec<_> = review.groups.iter().map(ChangeGroup::example).collect();
     let values = context! {
         style => STYLE,
         review => Serde(review),
         examples => Serde(&examples),
-        footer => Serde(footer),
+        footer => Serde(&footer),
     };
     render(include_str!("fleet.html"), values)
+}
+
+/// The page for a runbook that has no plan, with the errors as a terminal shows them.
+pub fn failure_html(runbook: &str, errors: &str) -> Result<String, minijinja::Error> {
+    let values = context! { style => STYLE, runbook => runbook, errors => errors };
+    render(include_str!("failure.html"), values)
 }
 
 fn render(template: &'static str, values: Value) -> Result<String, minijinja::Error> {

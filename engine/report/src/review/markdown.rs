@@ -78,6 +78,21 @@ pub fn markdown(review: &Review, footer: Option<&Footer>) -> String {
     out
 }
 
+/// The document for a runbook that has no plan, with the errors as a terminal shows them.
+pub fn failure_markdown(runbook: &str, errors: &str) -> String {
+    // Escaping makes a character up to ten times as long.
+    const MAX_CHARACTERS: usize = LIMIT / 12;
+    let mut shown: String = errors.trim_end().chars().take(MAX_CHARACTERS).collect();
+    if shown.len() < errors.trim_end().len() {
+        shown += "\n... (the command has printed the rest)";
+    }
+    format!(
+        "## NO PLAN: {}\n\nPlanning failed, and nothing was changed.\n\n{}",
+        code(runbook),
+        code_block("text", &escape_lines(&shown), "")
+    )
+}
+
 fn page(review: &Review, footer: Option<&Footer>, limits: SectionLimits) -> String {
     let hint = format!("see {}", code(&review.data));
     let mut sections = Sections {

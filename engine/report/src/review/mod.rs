@@ -26,8 +26,8 @@ pub use fleet::{
 };
 pub use guards::GuardCheckRow;
 pub use hosts::{HostAction, HostRow, HostStep};
-pub use html::{fleet_html, html};
-pub use markdown::{LIMIT, fleet_markdown, markdown};
+pub use html::{failure_html, fleet_html, html};
+pub use markdown::{LIMIT, failure_markdown, fleet_markdown, markdown};
 pub use plan_review::review_plan;
 pub use quorum::{QuorumDots, QuorumRow};
 pub use run_review::review_run;
@@ -42,6 +42,17 @@ pub struct Footer {
     pub digest: Option<String>,
     /// Which cluster it is, and who planned it when. Shown with the review's other facts.
     pub origin: Vec<LabeledValue>,
+}
+
+impl Footer {
+    /// The same with `--yes`, if the command needs that to run without a terminal.
+    pub(crate) fn with_yes(&self, is_needed: bool) -> Self {
+        let mut footer = self.clone();
+        if is_needed {
+            footer.command += " --yes";
+        }
+        footer
+    }
 }
 
 /// How serious something is. Always shown next to words, never instead of them.

@@ -10,7 +10,7 @@ use super::{entries, guards, hosts, quorum, risks, timeline};
 use crate::impact::Impact;
 use crate::plan::{
     Detail, Readiness, SIMULATED, describe_later_run, describe_on_failure, health_before,
-    host_list, passed_guards, readiness, summarize,
+    host_list, passed_guards, readiness, summarize, without_made_up_id,
 };
 
 /// How many parameters stand at the top of a page. Their table has all of them.
@@ -73,7 +73,7 @@ fn parameters(plan: &Plan) -> Vec<ParameterRow> {
         .iter()
         .map(|p| ParameterRow {
             name: p.name.clone(),
-            value: p.value.clone(),
+            value: without_made_up_id(plan, &p.value),
             from: p.from.to_string(),
         })
         .collect()
@@ -141,7 +141,7 @@ fn facts(plan: &Plan) -> Vec<LabeledValue> {
     facts.extend(
         chosen
             .take(MAX_PARAMETERS)
-            .map(|p| LabeledValue::new(&p.name, &p.value)),
+            .map(|p| LabeledValue::new(&p.name, without_made_up_id(plan, &p.value))),
     );
     facts.extend(passed_guards(plan).map(|text| LabeledValue::new("guards", text)));
     if plan.converged.is_none() {

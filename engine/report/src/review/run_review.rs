@@ -18,7 +18,7 @@ use super::{
 };
 use crate::impact::Impact;
 use crate::plan::{Detail, health_before, host_list};
-use crate::run::{StepStatus, Tracker, describe_run_end, failures, kept_data, next_commands};
+use crate::run::{StepStatus, Tracker, failures, kept_data, next_commands};
 
 /// None if the journal has no plan. `flags` are appended to the commands that continue the run.
 pub fn review_run(records: &[Record], detail: Detail, flags: &str) -> Option<Review> {
@@ -85,7 +85,7 @@ fn verdict(records: &[Record], tracker: &Tracker, plan: &Plan) -> ReviewVerdict 
                 RunEnd::Stuck { .. } => (Tone::Bad, "stuck"),
                 RunEnd::Interrupted => (Tone::Warn, "interrupted"),
             };
-            (tone, word, describe_run_end(end))
+            (tone, word, tracker.describe_end(end))
         }
     };
     let steps: Vec<_> = plan.steps().filter(|s| s.skipped.is_none()).collect();

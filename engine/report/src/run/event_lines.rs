@@ -134,7 +134,7 @@ fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
             "stop requested: finishing running work, starting nothing new".to_owned()
         }
         Event::RollbackStarted { reason } => format!("rollback: {}", escape(&reason.to_string())),
-        Event::RunEnded { end } => format!("run {}", describe_run_end(end)),
+        Event::RunEnded { end } => format!("run {}", tracker.describe_end(end)),
         Event::WorkIntended { .. } | Event::WorkEnded { .. } | Event::HostSkipped { .. } => {
             return host_text(event, tracker);
         }
@@ -232,8 +232,20 @@ pub fn finished_step(step: usize, end: StepEnd, tracker: &Tracker) -> String {
         .filter(|view| !view.hosts.is_empty());
     let title = pad(&one_line(&tracker.step_title(step), 44), 44);
     let (number, result) = (tracker.shown_number(step), step_result(step, end, tracker));
-    let took = view.map(|view| format!(" in {}", duration(view.took_ms)));
-    format!("{number:>3}. {title} {result}{}", took.unwrap_or_default())
+    let result = match view {
+        Some(view) => with_duration(result, view.took_ms),
+        None => result.to_owned(),
+    };
+    format!("{number:>3}. {title} {result}")
+}
+
+/// The duration goes before the reason, which it would seem to be part of.
+fn with_duration(result: &str, took_ms: u64) -> String {
+    let took = duration(took_ms);
+    match result.split_once([':', ',']) {
+        Some((word, why)) => format!("{word} after {took}:{why}"),
+        None => format!("{result} in {took}"),
+    }
 }
 
 /// The line of the folded steps that is due when this step has ended.
@@ -268,6 +280,48 @@ pub fn describe_run_end(end: &RunEnd) -> String {
     let changes = not_undone(end).into_iter();
     let changes: String = changes.map(|c| format!("; not undone: {c}")).collect();
     describe_result(end) + &changes
+}
+
+impl Tracker {
+    /// [`describe_run_end`], with what the run's outcomes add to it.
+    pub(crate) fn describe_end(&self, end: &RunEnd) -> String {
+        let left = self.left_behind(end).into_iter();
+        let left = left.map(|(label, change)| format!("; {label}: {change}"));
+        describe_result(end) + &left.collect::<String>()
+    }
+
+    /// What a rollback couldn't undo, each with its label. The run's end also lists the actions that
+    /// failed, because they may have done a part of their work.
+    pub(crate) fn left_behind(&self, end: &RunEnd) -> Vec<(&'static str, String)> {
+        let RunEnd::RolledBack { except, .. } = end else {
+            return Vec::new();
+        };
+        let label = |change: &String| {
+            if self.has_only_failed(change) {
+                "failed, and may have left changes"
+            } else {
+                "not undone"
+            }
+        };
+        except.iter().map(label).zip(not_undone(end)).collect()
+    }
+
+    /// Whether the action in `create user etcd on etcd1` failed, and succeeded on no host.
+    fn has_only_failed(&self, change: &str) -> bool {
+        let mut outcomes = Vec::new();
+        for step in self.plan.iter().flat_map(|plan| plan.steps()) {
+            for work in &step.work {
+                let view = self.steps.get(&step.number);
+                let ended = view.and_then(|view| view.hosts.get(&work.host)?.outcomes.as_ref());
+                let actions = work.actions.iter().zip(ended.into_iter().flatten());
+                let named = actions
+                    .filter(|(planned, _)| change.starts_with(&format!("{} on ", planned.summary)));
+                outcomes.extend(named.map(|(_, outcome)| outcome));
+            }
+        }
+        let has_failed = |outcome: &&Outcome| matches!(outcome, Outcome::Failed { .. });
+        outcomes.iter().any(has_failed) && !outcomes.contains(&&Outcome::Done { changed: true })
+    }
 }
 
 /// The changes that a rollback couldn't undo.

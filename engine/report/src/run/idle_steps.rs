@@ -40,7 +40,7 @@ impl Tracker {
     pub fn shows_end(&self, step: usize, end: StepEnd) -> bool {
         match end {
             StepEnd::Skipped => false,
-            StepEnd::Unchanged => !self.is_brief && !self.is_folded(step),
+            StepEnd::Unchanged => !self.is_folded(step),
             _ => true,
         }
     }
@@ -48,7 +48,7 @@ impl Tracker {
     /// The numbers of the folded steps whose line is due when this step has ended: after the last of
     /// a series, or before one that does something after all.
     pub(super) fn finished_fold(&self, step: usize) -> Option<String> {
-        if self.is_brief || !self.is_folded(step) {
+        if !self.is_folded(step) {
             return None;
         }
         let series = self.idle_series.iter().find(|all| all.contains(&step))?;

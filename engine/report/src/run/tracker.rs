@@ -10,14 +10,12 @@ use runbook_model::plan::{Change, Plan, PlanItem, PlanStep, PlannedAction, Plann
 use runbook_model::quorum::Quorum;
 
 use super::Availability;
-use crate::plan::{
-    NO_CLUSTER, NO_MEMBER, creates_cluster, describe_quorum, starts_without_cluster,
-};
+use crate::plan::{NO_CLUSTER, absence, creates_cluster, describe_quorum, starts_without_cluster};
 use crate::style::Style;
 
 #[derive(Clone, Debug, Default)]
 pub struct Tracker {
-    /// Leaves out steps that do nothing, and what `repair` says itself before and after the run.
+    /// Leaves out what `repair` says itself before and after the run.
     pub is_brief: bool,
     /// Gives each step its own lines, even if the plan has nothing to change in it, and shows the
     /// whole output of a failed action.
@@ -127,8 +125,11 @@ impl Tracker {
     /// [`Self::current_quorum`] in words.
     pub fn health(&self) -> Option<String> {
         let quorum = self.current_quorum()?;
-        if self.is_forming(quorum) && !self.plan.as_deref().is_some_and(creates_cluster) {
-            return Some(NO_MEMBER.to_owned());
+        if let Some(plan) = self.plan.as_deref()
+            && self.is_forming(quorum)
+            && !creates_cluster(plan)
+        {
+            return Some(absence(plan).to_owned());
         }
         Some(if self.is_forming(quorum) {
             let Quorum {

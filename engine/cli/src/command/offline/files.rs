@@ -10,12 +10,13 @@ use runbook_model::version::Version;
 use runbook_operations::inputs::local_files::LocalFiles;
 use runbook_pki::layout::Layout;
 use runbook_plan::{BackupProblem, FileDigest, Files, Wanted};
+use runbook_report::plan::SIMULATED_DIR;
 
 use crate::command::test::files::simulated_digest;
 
 /// The value of a parameter that is only known for a real run.
 pub(super) fn placeholder(name: &str) -> String {
-    format!("/simulated/{name}")
+    format!("{SIMULATED_DIR}{name}")
 }
 
 #[derive(Default)]

@@ -13,12 +13,11 @@ use runbook_operations::inputs::inventories;
 use runbook_operations::inputs::request::RunbookRequest;
 use runbook_operations::inputs::runbooks::{read_with_given, read_with_hooks};
 use runbook_plan::{Files, PlanErrorKind, Request, prepare};
+use runbook_report::plan::DRY_RUN;
 use serde_json::Value as Json;
 
 use super::files::{AssumedFiles, placeholder};
 use crate::command::test::inventory::literal_json;
-
-const RUN: &str = "dry-run";
 
 pub(super) struct OfflineInputs {
     /// With the values of `--given`.
@@ -59,7 +58,7 @@ impl OfflineInputs {
         let overrides = request.overrides.iter().chain(&given.overrides);
         let mut inputs = Self {
             command_line,
-            run: RUN.to_owned(),
+            run: DRY_RUN.to_owned(),
             overrides: overrides
                 .map(|name| (name.clone(), reason.to_owned()))
                 .collect(),
@@ -86,7 +85,7 @@ impl OfflineInputs {
     ) -> Result<Self, Failure> {
         Ok(Self {
             // The simulated hosts keep the receipts of earlier runs.
-            run: format!("{RUN}-{number}"),
+            run: format!("{DRY_RUN}-{number}"),
             given_lines: self.given_lines,
             given: self.given,
             ..Self::read(request, &[], context)?

@@ -31,6 +31,8 @@ pub struct FleetReview {
     pub waves: Vec<WaveRow>,
     /// The smallest first: those are the unusual ones.
     pub groups: Vec<ChangeGroup>,
+    /// Whether the rollout asks before it starts.
+    pub needs_confirmation: bool,
 }
 
 /// Clusters that are refused or left out, or that have the same warning.
@@ -124,6 +126,7 @@ pub fn review_fleet<E>(
         exceptions: exceptions(plan, outlines, refused),
         waves: waves(plan),
         groups,
+        needs_confirmation: plan.needs_confirmation,
     })
 }
 

@@ -43,7 +43,8 @@ pub fn fleet_markdown(review: &FleetReview, footer: Option<&Footer>) -> String {
         format!("{}. {}: {names}\n", wave.number, prose(&wave.about))
     });
     out += &list("Waves", waves.collect());
-    let end = render_footer(super::TO_RUN, footer);
+    let footer = footer.map(|footer| footer.with_yes(review.needs_confirmation));
+    let end = render_footer(super::TO_RUN, footer.as_ref());
     out += &groups(&review.groups, LIMIT.saturating_sub(out.len() + end.len()));
     out + &end
 }
