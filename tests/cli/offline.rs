@@ -340,7 +340,11 @@ fn no_reachable_host_is_one_error() {
             "{}",
             output.stderr
         );
-        assert_eq!(output.stdout, "");
+        if command.contains(&"markdown") {
+            assert!(output.stdout.starts_with("## NO PLAN"), "{}", output.stdout);
+        } else {
+            assert_eq!(output.stdout, "");
+        }
     }
     let output = sandbox.runbook(&[&["plan", "--format", "json"][..], &request].concat());
     let plan: Json = serde_json::from_str(&output.stdout).unwrap();
@@ -354,4 +358,107 @@ fn no_reachable_host_is_one_error() {
     );
     let restore = sandbox.runbook(&["exec", "restore.etcdrb", "-i", "prod.inv", "-C"]);
     restore.assert_stderr(10, &["there is no backup", "--offline"]);
+}
+
+fn flat(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn no_format_shows_a_made_up_name_or_a_step_that_changes_nothing() {
+    let sandbox = sandbox();
+    let mut wrong = Vec::new();
+    for (runbook, parameter) in [
+        ("recover-majority", ""),
+        ("restore", ""),
+        ("scale-down", "member=etcd2,etcd3"),
+    ] {
+        for format in ["human", "markdown", "html"] {
+            let mut args = vec!["--format", format];
+            if !parameter.is_empty() {
+                args.extend(["-e", parameter]);
+            }
+            // The command at the end of a document has this option.
+            let text = offline(&sandbox, runbook, &args).stdout;
+            let text = flat(&text.replace("--dry-run", ""));
+            for unwanted in [
+                "dry-run",
+                "nothing to change",
+                "{host} to the",
+                "{host} from the",
+                "> 1 members",
+            ] {
+                let found = text.split_once(unwanted);
+                let before = found.and_then(|(before, _)| before.rsplit(' ').next());
+                wrong.extend(before.map(|word| format!("{runbook}, {format}: {word}{unwanted}")));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn names_the_guards_and_explains_gaps_in_the_numbers() {
+    let sandbox = sandbox();
+    for format in ["human", "markdown", "html"] {
+        let restore = flat(&offline(&sandbox, "restore", &["--format", format]).stdout);
+        let names = "assumed to hold: reachable, snapshot-verified, snapshot-fits";
+        assert!(restore.contains(names), "{restore}");
+
+        let args = ["-e", "member=etcd2", "--format", format];
+        let replace = flat(&offline(&sandbox, "replace", &args).stdout);
+        assert!(
+            replace.contains("steps 3-7 and 10, which change nothing"),
+            "{replace}"
+        );
+    }
+}
+
+#[test]
+fn the_summary_names_guesses_doubts_and_a_lost_tolerance() {
+    let sandbox = sandbox();
+    let rebuild = json(&sandbox, "recover-majority", &[]);
+    assert!(line(&rebuild, "does").ends_with("(assuming that etcd1 has the newest data)"));
+    assert!(line(&rebuild, "loses").starts_with("possibly the last writes, if etcd1 missed them"));
+
+    let upgrade = json(&sandbox, "upgrade", &["-e", "version=3.7.4"]);
+    assert!(line(&upgrade, "does").ends_with("(assuming that 3.6.17 runs now)"));
+    assert!(!line(&json(&sandbox, "restore", &[]), "does").contains("/simulated"));
+
+    let smaller = json(&sandbox, "scale-down", &["-e", "member=etcd2,etcd3"]);
+    assert_eq!(
+        line(&smaller, "does"),
+        "removes etcd2 and etcd3 from prod (3 -> 1 member); the cluster then can't survive the failure of a member"
+    );
+}
+
+#[test]
+fn a_runbook_with_an_error_still_gets_a_document() {
+    let sandbox = sandbox();
+    sandbox.write("bad.etcdrb", b"runbook bad { stpe <b> }\n");
+    for command in ["plan", "plan --offline", "exec --offline --dry-run"] {
+        for (format, title) in [
+            ("markdown", "## NO PLAN: `bad.etcdrb`"),
+            ("html", ">no plan<"),
+        ] {
+            let line = format!("{command} bad.etcdrb -i prod.inv --format {format}");
+            let output = sandbox.runbook(&line.split(' ').collect::<Vec<_>>());
+            output.assert_stderr(10, &["stpe"]);
+            assert_eq!(output.stdout.matches(title).count(), 1, "{}", output.stdout);
+            assert!(output.stdout.contains("stpe"), "{}", output.stdout);
+            assert_eq!(output.stdout.contains("<b>"), format == "markdown");
+        }
+    }
+}
+
+#[test]
+fn a_wrong_command_line_leads_to_one_that_works() {
+    let sandbox = sandbox();
+    let run = |line: &str| sandbox.runbook(&line.split(' ').collect::<Vec<_>>());
+    run("restroe -i prod.inv --offline").assert_stderr(64, &["did you mean `restore`?"]);
+    run("restore -i prod.inv --offline").assert_stderr(64, &["nothing to run: add `--dry-run`"]);
+    run("restore -i prod.inv --offline --dry-run").assert_stderr(0, &[]);
+    run("stauts").assert_stderr(64, &["'status'"]);
+    // Advice names this option if only a host has a client certificate.
+    run("plan restore.etcdrb -i prod.inv --offline --yes").assert_stderr(0, &[]);
 }

@@ -60,7 +60,7 @@ fn counts_what_a_restore_loses_and_reports_its_outage() {
     assert_says(&planned["does"], "old, with 3 keys");
     assert_says(
         &planned["down"],
-        "from step 3 until step 6 (`runbook rehearse` estimates how long)",
+        "from step 3 until step 6 (`runbook rehearse restore.etcdrb -i INV` estimates how long)",
     );
     assert_eq!(
         planned["loses"]["text"],
@@ -74,6 +74,12 @@ fn counts_what_a_restore_loses_and_reports_its_outage() {
     run(&cluster, "rehearse restore -i 3.inv");
     let saved = impact(&cluster, &format!("plan {RESTORE} -o a.plan"));
     assert_says(&saved["down"], "by the rehearsal of 20");
+    assert_says(&saved["down"], "about 7 s if clients are watching");
+    let page = run(&cluster, "show a.plan --format markdown");
+    assert!(
+        page.contains("snapshot-verified") && page.contains(" --yes\n"),
+        "{page}"
+    );
     put("/users/2");
     let mut terminal = cluster.sandbox.on_terminal(&[], &["exec", "a.plan"]);
     let screen = terminal.wait_for("to continue, anything else");
@@ -95,6 +101,14 @@ fn counts_what_a_restore_loses_and_reports_its_outage() {
     assert_says(&emergency["down"], "now; back after step 6");
     assert_says(&emergency["loses"], "1 new key (/late/ 1)");
     assert_eq!(emergency["lost_keys"], 1);
+
+    // The inventory lacks two voters.
+    cluster.write_inventory("one.inv", &[1], "");
+    let words = "plan restore -i one.inv -e again=true --override attested-dead --reason test";
+    assert_says(
+        &impact(&cluster, words)["loses"],
+        "any writes that are only on 2 members that this run leaves out",
+    );
 }
 
 #[runbook_test::needs(server)]

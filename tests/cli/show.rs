@@ -71,3 +71,28 @@ fn reports_an_unknown_run_in_every_format() {
             .assert_stderr(10, &["no runs are stored here"]);
     }
 }
+
+#[test]
+fn shows_a_saved_plan_without_its_inventory_or_runbook() {
+    let sandbox = sandbox();
+    let asking = RUNBOOK.replace("  step ", "  confirm \"Greet?\"\n  step ");
+    sandbox.write("greet.etcdrb", asking.as_bytes());
+    let save = ["plan", "greet.etcdrb", "-i", "shown.inv", "-o", "a.plan"];
+    sandbox.runbook(&save).assert_stderr(0, &[]);
+    let page = sandbox.runbook(&["show", "a.plan", "--format", "markdown"]);
+
+    // The review's command works without a terminal.
+    let mut lines = page.stdout.lines();
+    let command = lines.find_map(|line| line.strip_prefix("runbook "));
+    let words: Vec<_> = command.unwrap().split(' ').collect();
+    sandbox.runbook(&words).assert_stderr(0, &["greet done"]);
+
+    for file in ["shown.inv", "greet.etcdrb"] {
+        std::fs::remove_file(sandbox.path().join(file)).unwrap();
+    }
+    for format in ["table", "json", "markdown", "html"] {
+        let output = sandbox.runbook(&["show", "a.plan", "--format", format]);
+        output.assert_stderr(0, &["valid until"]);
+        assert!(output.stdout.contains("Say it"), "{}", output.stdout);
+    }
+}

@@ -1,12 +1,13 @@
 //! `runbook show`.
 
 mod fleet;
+mod saved_plan;
 
 use clap::{Args, ValueEnum};
 use runbook_model::advice::command::SHOW;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::command_line::{connection_flags, continuation_flags};
-use runbook_operations::inputs::plan_file::read_if_fleet_plan;
+use runbook_operations::inputs::plan_file::{read_if_fleet_plan, read_if_plan};
 use runbook_operations::inputs::stored_runs::no_plan;
 use runbook_operations::run::history::{RecordedRun, read_run};
 use runbook_report::impact::Impact;
@@ -19,7 +20,7 @@ use crate::ui::output::{print, print_json, stdout_style};
 
 #[derive(Args, Clone, Debug)]
 pub struct ShowArgs {
-    /// Run ID, `last`, or the saved plan of a fleet
+    /// Run ID, `last`, or the file of a saved plan
     #[arg(value_name = "RUN")]
     pub run: String,
     #[command(flatten)]
@@ -52,6 +53,9 @@ pub fn run(args: &ShowArgs, context: &Context) -> CommandResult {
     if !args.cluster.is_empty() {
         let message = "`--cluster` is for the saved plan of a fleet, not for a run";
         return Err(Failure::with_message(exit::USAGE, message, None));
+    }
+    if let Some(file) = read_if_plan(&args.run)? {
+        return saved_plan::show(args, file, context).map(|()| exit::OK);
     }
     let hosts = args.hosts.request(context)?;
     let RecordedRun {

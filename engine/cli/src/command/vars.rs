@@ -29,8 +29,7 @@ pub fn run(args: &VarsArgs, context: &Context) -> CommandResult {
     let host = HostName::new(&args.host);
     if !inventory.has_host(&host) {
         let help = format!(
-            "{inventory} lists its {} hosts",
-            inventory.hosts().len(),
+            "{inventory} lists its hosts",
             inventory = INVENTORY.with("hosts")
         );
         return Err(Failure::input(

@@ -4,13 +4,15 @@ use std::ffi::OsString;
 
 use clap::CommandFactory as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use runbook_model::advice::command::PLAN;
 use runbook_operations::context::Environment;
 use runbook_operations::inputs::command_line::quoted;
 use runbook_operations::inputs::library::jobs_named;
 use runbook_report::text::escape;
+use runbook_text::suggest::{nearest, question};
 
-use super::named_runbook;
 use super::runbook::parameter_names;
+use super::{named_runbook, shipped_names};
 use crate::args::ansible::instead_of;
 use crate::command::Cli;
 
@@ -21,9 +23,48 @@ pub fn suggest(
     environment: &Environment,
 ) -> Option<String> {
     suggest_exec(error)
+        .or_else(|| suggest_shipped(error, words))
+        .or_else(|| suggest_plan(error, words))
         .or_else(|| suggest_option(error))
         .or_else(|| suggest_quotes(error))
         .or_else(|| suggest_parameter(error, words, environment))
+}
+
+/// A suggestion for the mistyped name of a shipped runbook. clap only knows the commands.
+fn suggest_shipped(error: &clap::Error, words: &[OsString]) -> Option<String> {
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
+        return None;
+    };
+    if words.get(1)? != word.as_str() {
+        return None;
+    }
+    let commands = Cli::command();
+    let mut known: Vec<&str> = shipped_names().collect();
+    known.extend(commands.get_subcommands().map(clap::Command::get_name));
+    let name = nearest(word, known)?;
+    commands
+        .find_subcommand(name)
+        .is_none()
+        .then(|| format!("`{}` isn't a command; {}", escape(word), question(name)))
+}
+
+/// Says why `exec --offline` requires `--dry-run`.
+fn suggest_plan(error: &clap::Error, words: &[OsString]) -> Option<String> {
+    let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg) else {
+        return None;
+    };
+    let is_offline = words.iter().any(|word| word == "--offline");
+    if error.kind() != ErrorKind::MissingRequiredArgument
+        || missing != &["--dry-run"]
+        || !is_offline
+    {
+        return None;
+    }
+    let runbook = escape(&quoted(&named_runbook(words)?));
+    Some(format!(
+        "`--offline` plans for a simulated cluster, so there is nothing to run: add `--dry-run`, or use {}",
+        PLAN.with(&format!("{runbook} ... --offline"))
+    ))
 }
 
 /// A suggestion for an argument that may be meant for the runbook, as in `runbook restore FILE`.

@@ -172,7 +172,7 @@ fn may_use(host: &HostName, files: &CertificateFiles, context: &Context) -> bool
     *context.cluster.may_use_host_certificate.get_or_init(|| {
         if !context.ui.can_confirm() {
             context.inform(format!(
-                "The control node has no client certificate for the cluster, but {host} has one. To use it, pass --yes to `status`, `repair`, `adopt`, `exec` or `rehearse`, or set these for that host in the inventory:\n  etcd_client_cert={cert} etcd_client_key={key}"
+                "The control node has no client certificate for the cluster, but {host} has one. To use it, pass --yes to `status`, `repair`, `adopt`, `plan`, `exec` or `rehearse`, or set these for that host in the inventory:\n  etcd_client_cert={cert} etcd_client_key={key}"
             ));
             return false;
         }

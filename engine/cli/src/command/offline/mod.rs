@@ -27,6 +27,7 @@ use self::cluster::Simulator;
 use self::figures::Figures;
 use self::inputs::OfflineInputs;
 use self::states::State;
+use super::plan::FailurePage;
 use crate::ui::plans::print_plan;
 use crate::ui::{PlanFormat, output};
 
@@ -59,8 +60,14 @@ pub(super) fn show(
         footer.command += " --dry-run";
         print_plan(plan, format, detail, &footer)
     };
-    let inputs = OfflineInputs::read(request, &args.given, context)?;
-    let first = plan_offline(&Simulator::new(&inputs, None, context)?, detail)?;
+    let page = FailurePage {
+        runbook: &request.runbook,
+        format,
+    };
+    let inputs = page.unless_ok(OfflineInputs::read(request, &args.given, context))?;
+    let simulator = page.unless_ok(Simulator::new(&inputs, None, context))?;
+    let first = page.unless_ok(plan_offline(&simulator, detail))?;
+    drop(simulator);
     print(request, &first.shown)?;
     if first.shown.then.is_empty() {
         return Ok((first.shown, first.code));

@@ -1,6 +1,7 @@
 //! `runbook plan`.
 
 mod diff;
+mod failure_page;
 
 use std::path::PathBuf;
 
@@ -21,6 +22,7 @@ use runbook_operations::plan::save;
 use runbook_report::plan::Detail;
 use runbook_text::literal::duration;
 
+pub(super) use self::failure_page::FailurePage;
 use super::CommandResult;
 use super::offline::{self, OfflineArgs};
 use super::refusal::Refusals;
@@ -77,6 +79,9 @@ pub struct PlanArgs {
     /// Exit with 20 if anything would change, 0 if nothing would
     #[arg(long)]
     pub detailed_exitcode: bool,
+    /// Use a client certificate from a member's host without asking
+    #[arg(short, long, hide_short_help = true)]
+    pub yes: bool,
 }
 
 /// The runbook to plan; none if a subcommand is given. clap's derive can't make a flattened group
@@ -128,6 +133,9 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, context: &Context) -> CommandRes
     let (detail, runbook) = (runbook.detail(), &runbook.request());
     plan_file::refuse_plan(&runbook.runbook)?;
     args.fleet.is_used_with(&args.waves.given())?;
+    if args.yes {
+        context.allow_host_certificate();
+    }
     if args.fleet.is_used()? {
         return plan_fleet(args, runbook, detail, context);
     }
@@ -136,9 +144,10 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, context: &Context) -> CommandRes
         return Ok(args.exit_code(&plan, code));
     }
     let valid_ms = valid_ms(&args.valid_for)?;
-    let runbook = &with_all_members(runbook, context)?;
+    let page = args.failure_page(runbook);
+    let runbook = &page.unless_ok(with_all_members(runbook, context))?;
     let runbook = match &args.out {
-        Some(_) => &save::with_absolute_paths(runbook, context)?,
+        Some(_) => &page.unless_ok(save::with_absolute_paths(runbook, context))?,
         None => runbook,
     };
     let refusals = Refusals {
@@ -146,7 +155,7 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, context: &Context) -> CommandRes
         command: args.command(),
         context,
     };
-    refusals.advise_on(|| plan_hosts(args, valid_ms, detail, &refusals))
+    refusals.advise_on(|| page.unless_ok(plan_hosts(args, valid_ms, detail, &refusals)))
 }
 
 fn plan_hosts(
@@ -203,7 +212,17 @@ impl PlanArgs {
         if self.detailed_exitcode {
             command = command.flag("--detailed-exitcode");
         }
+        if self.yes {
+            command = command.flag("--yes");
+        }
         command
+    }
+
+    fn failure_page<'a>(&self, request: &'a RunbookRequest) -> FailurePage<'a> {
+        FailurePage {
+            runbook: &request.runbook,
+            format: self.format,
+        }
     }
 
     /// `code` is that of a dry run.
@@ -231,7 +250,9 @@ fn plan_fleet(
         waves: &args.waves.options(),
         valid_ms: args.out.is_some().then_some(valid_ms),
     };
-    let mut planned = request.plan(context)?;
+    let mut planned = args
+        .failure_page(runbook)
+        .unless_ok(request.plan(context))?;
     let file = args.out.as_deref().filter(|_| planned.refused.is_empty());
     let saved = file
         .map(|file| save_fleet_plan(file, &planned, runbook, context))
