@@ -8,6 +8,37 @@ const GAP: usize = 2;
 /// One line for each row, without a newline or spaces at its end. Rows may differ in length. Cells
 /// must be escaped already, and have no colors.
 pub fn lines(rows: &[impl AsRef<[String]>]) -> Vec<String> {
+    let widths = column_widths(rows);
+    rows.iter().map(|row| line(row.as_ref(), &widths)).collect()
+}
+
+/// Like [`lines`], but the columns that don't fit `width` go to indented lines below their row. A
+/// terminal would break the row in the middle of a value.
+pub fn wrapped_lines(rows: &[impl AsRef<[String]>], width: usize) -> Vec<String> {
+    const INDENTATION: &str = "    ";
+    let widths = column_widths(rows);
+    let mut starts = vec![0];
+    let mut used = 0;
+    for (at, own) in widths.iter().enumerate() {
+        if at > 0 && used + own > width {
+            starts.push(at);
+            used = INDENTATION.len();
+        }
+        used += own + GAP;
+    }
+    starts.push(widths.len());
+
+    let wrapped = |row: &[String]| {
+        let parts = starts.windows(2).filter_map(|range| {
+            let cells = row.get(range[0]..range[1].min(row.len()))?;
+            Some(line(cells, &widths[range[0]..])).filter(|part| !part.is_empty())
+        });
+        parts.collect::<Vec<_>>().join(&format!("\n{INDENTATION}"))
+    };
+    rows.iter().map(|row| wrapped(row.as_ref())).collect()
+}
+
+fn column_widths(rows: &[impl AsRef<[String]>]) -> Vec<usize> {
     let mut widths = Vec::new();
     for row in rows.iter().map(AsRef::as_ref) {
         widths.resize(widths.len().max(row.len()), 0);
@@ -15,7 +46,7 @@ pub fn lines(rows: &[impl AsRef<[String]>]) -> Vec<String> {
             *width = cell.width().max(*width);
         }
     }
-    rows.iter().map(|row| line(row.as_ref(), &widths)).collect()
+    widths
 }
 
 /// The [`lines`], each with a newline.
@@ -67,6 +98,16 @@ mod tests {
         let mut rows = [row(["A", "B", "C"]), row(["aa", "bb", "cc"])];
         super::fit(&mut rows, &["B", "C"], 6);
         assert_eq!(super::text(&rows), "A   C\naa  cc\n");
+    }
+
+    #[test]
+    fn only_breaks_a_row_between_its_cells() {
+        let rows = [["aaaa", "b b", "c"], ["a", "b", "cc"]].map(|row| row.map(str::to_owned));
+        assert_eq!(super::wrapped_lines(&rows, 13), super::lines(&rows));
+        assert_eq!(
+            super::wrapped_lines(&rows, 12),
+            ["aaaa  b b\n    c", "a     b\n    cc"]
+        );
     }
 
     #[test]

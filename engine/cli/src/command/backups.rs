@@ -230,13 +230,13 @@ fn list(args: &ListArgs, context: &Context) -> CommandResult {
     if let Some(latest) = listing.backups.first()
         && let Some(earlier) = listing.fell_from(&latest.manifest)
     {
-        print(&format!(
-            "{} is suspect: it lacks writes of {}\n",
+        print_sentence(&format!(
+            "{} is suspect: it lacks writes of {}",
             latest.id, earlier.id
         ))?;
     }
     for Unusable { id, why, .. } in &listing.unusable {
-        print(&format!("{id} can't be restored: {}\n", escape(why)))?;
+        print_sentence(&format!("{id} can't be restored: {}", escape(why)))?;
     }
     for Backup { id, manifest, .. } in &listing.others {
         let whose = if listing.backups.is_empty() {
@@ -244,7 +244,7 @@ fn list(args: &ListArgs, context: &Context) -> CommandResult {
         } else {
             manifest.as_other_cluster()
         };
-        print(&format!("{id} is {}\n", escape(&whose)))?;
+        print_sentence(&format!("{id} is {}", escape(&whose)))?;
     }
     print(&timelines::table(&listing))?;
     Ok(exit::OK)
@@ -285,14 +285,27 @@ fn table(backups: &[Backup]) -> String {
         row.extend(backup.signer.as_deref().map(escape));
         row
     });
-    let mut rows: Vec<_> = std::iter::once(header).chain(rows).collect();
+    let rows = std::iter::once(header).chain(rows).collect();
+    fitted_table(rows, &["MEMBER", "SIZE", "ETCD", "STORED"])
+}
 
-    // A script gets every column.
-    if std::io::stdout().is_terminal() {
-        let optional = ["MEMBER", "SIZE", "ETCD"];
-        runbook_text::table::fit(&mut rows, &optional, stdout_style().width);
+/// A terminal that is too narrow doesn't get the `optional` columns. A script gets every column.
+fn fitted_table(mut rows: Vec<Vec<String>>, optional: &[&str]) -> String {
+    if !std::io::stdout().is_terminal() {
+        return runbook_text::table::text(&rows);
     }
-    runbook_text::table::text(&rows)
+    let width = stdout_style().width;
+    runbook_text::table::fit(&mut rows, optional, width);
+    runbook_text::table::wrapped_lines(&rows, width).join("\n") + "\n"
+}
+
+/// A script gets the sentence on one line.
+fn print_sentence(text: &str) -> Result<(), Failure> {
+    if std::io::stdout().is_terminal() {
+        print(&(wrap(text, stdout_style().width, "  ") + "\n"))
+    } else {
+        print(&format!("{text}\n"))
+    }
 }
 
 /// The manifests of some earlier releases don't say where the history begins.

@@ -17,7 +17,7 @@ pub(super) fn table(listing: &Listing) -> String {
         } else {
             escape(&last.manifest.hosts.join(", "))
         };
-        [
+        vec![
             escape(&timeline.id()),
             timeline.backups.len().to_string(),
             escape(&timeline.first().manifest.taken_at),
@@ -25,9 +25,13 @@ pub(super) fn table(listing: &Listing) -> String {
             machines,
         ]
     };
-    let mut rows = vec![["TIMELINE", "BACKUPS", "FIRST", "LAST", "MACHINES"].map(str::to_owned)];
+    let mut rows = vec![
+        ["TIMELINE", "BACKUPS", "FIRST", "LAST", "MACHINES"]
+            .map(str::to_owned)
+            .to_vec(),
+    ];
     rows.extend(timelines.iter().map(row));
-    format!("\n{}", runbook_text::table::text(&rows))
+    format!("\n{}", super::fitted_table(rows, &["FIRST"]))
 }
 
 pub(super) fn to_json(listing: &Listing) -> Value {
