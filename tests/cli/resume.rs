@@ -206,3 +206,34 @@ fn asks_for_the_password_again_and_never_stores_it() {
         assert!(!has_password || path.ends_with("bin/sudo"), "{path}");
     }
 }
+
+#[test]
+fn last_points_to_an_unfinished_run_behind_one_that_left_nothing() {
+    let fixture = failed_run(&["-i", "web.inv"], HOSTS);
+    let first = run_id(&fixture);
+
+    // The same runbook, but it fails at once and rolls back.
+    let text = fixture.text_of("own.etcdrb");
+    let (head, _) = text.split_once("  step ").unwrap();
+    let steps = "step \"Try\" on hosts parallel {\nshell \"touch {dir}/{host.name}.try; false\" undo { shell \"rm {dir}/{host.name}.try\" }\n}";
+    let second = format!("{head}{steps}\non failure {{ rollback }}\n}}\n");
+    fixture.sandbox.write("own.etcdrb", second.as_bytes());
+    fixture
+        .own("exec", &["-e", "dir=.", "--yes"])
+        .assert_stderr(5, &[]);
+
+    for command in ["resume", "rollback"] {
+        let advice = format!("isn't finished: runbook {command} {first}");
+        let output = fixture.sandbox.runbook(&[command, "last"]);
+        output.assert_stderr(3, &["has already ended", &advice]);
+    }
+    fixture.sandbox.write("go", b"");
+    let resumed = fixture.sandbox.runbook(&["resume", &first]);
+    resumed.assert_stderr(0, &[]);
+    let output = fixture.sandbox.runbook(&["resume", "last"]);
+    assert!(
+        !output.stderr.contains("isn't finished"),
+        "{}",
+        output.stderr
+    );
+}

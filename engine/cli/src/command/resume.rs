@@ -3,6 +3,7 @@
 use clap::Args;
 use runbook_model::advice::command::EXEC;
 use runbook_operations::context::{Context, Failure, exit};
+use runbook_operations::run::history::with_earlier_run;
 use runbook_operations::run::resume::{ResumeOptions, preview, resume_run};
 use runbook_report::rehearsal::table;
 
@@ -38,7 +39,9 @@ pub fn run(args: &ResumeArgs, context: &Context) -> CommandResult {
         repeat_unknown: args.repeat_unknown,
         asks_before_each_step: args.step,
     };
-    let resumed = resume_run(&args.run.request(context)?, options, context)?;
+    let request = args.run.request(context)?;
+    let resumed = resume_run(&request, options, context)
+        .map_err(|failure| with_earlier_run(failure, &request, false, context))?;
     if let Some(times) = &resumed.times {
         print(&table(times, stdout_style()))?;
     }
@@ -69,7 +72,9 @@ pub(super) fn dry_run(args: &RunArgs, is_rollback: bool, context: &Context) -> C
             help,
         ));
     }
-    let (plan, state) = preview(&args.request(context)?, is_rollback, context)?;
+    let request = args.request(context)?;
+    let (plan, state) = preview(&request, is_rollback, context)
+        .map_err(|failure| with_earlier_run(failure, &request, is_rollback, context))?;
     print(&describe_dry_run(
         &plan,
         &state,

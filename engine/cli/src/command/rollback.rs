@@ -2,6 +2,7 @@
 
 use clap::Args;
 use runbook_operations::context::Context;
+use runbook_operations::run::history::with_earlier_run;
 use runbook_operations::run::resume::roll_back;
 
 use super::CommandResult;
@@ -20,5 +21,8 @@ pub fn run(args: &RollbackArgs, context: &Context) -> CommandResult {
     if args.dry_run {
         return super::resume::dry_run(&args.run, true, context);
     }
-    Ok(roll_back(&args.run.request(context)?, context)?.exit_code())
+    let request = args.run.request(context)?;
+    let end = roll_back(&request, context)
+        .map_err(|failure| with_earlier_run(failure, &request, true, context))?;
+    Ok(end.exit_code())
 }

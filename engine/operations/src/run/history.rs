@@ -6,6 +6,7 @@ use runbook_run::{RunState, summarize};
 
 use super::host_runs::{ClusterHistory, InventoryHosts, copy_failure, no_journal};
 use super::last_run::resolve_run;
+pub use super::last_run::with_earlier_run;
 use super::overtaken::{overtaken_here, overtaken_on};
 use crate::context::{Context, Failure};
 use crate::inputs::request::RunHosts;
