@@ -187,6 +187,10 @@ pub fn has_data<'a>(view: &'a View, host: &HostName) -> Sight<'a> {
     if dir.is_unreadable && found.runtime.is_read_in_run() {
         return Sight::Unseen(Blindness::PodDisk);
     }
+    // Without the member's container, its directory is unknown. The probe marks the default as unreadable.
+    if dir.is_unreadable && found.facts.unknown_container().is_some() {
+        return Sight::Unseen(Blindness::NotRead);
+    }
     if dir.is_unreadable {
         return Sight::Unseen(Blindness::NotPermitted(&found.facts.user));
     }

@@ -1,9 +1,11 @@
 //! Only a member's host can show that it is down.
 
 use runbook_model::cluster::{Member, MemberProbe, SilentCause};
+use runbook_model::container::ContainerObstacle;
 use runbook_model::facts::{Listener, StartEnd, StaticPodFacts, UnitStart};
 use runbook_model::guard::Guard;
 use runbook_model::host::ServiceManager;
+use runbook_model::sight::{Blindness, has_data};
 use runbook_model::silence::{may_crash_soon, question_for_host};
 use runbook_model::view::View;
 
@@ -237,4 +239,22 @@ fn hosts_are_asked_only_if_they_can_add_something() {
     assert!(!is_asked(SilentCause::Refused, stop));
     assert!(!is_asked(SilentCause::Refused, cut_off));
     assert_eq!(question_for_host(&healthy_cluster(3), &host(1)), None);
+}
+
+#[test]
+fn the_data_of_an_unknown_container_is_not_called_unreadable() {
+    let mut view = three(|view| stop(view, 1));
+    for dir in facts(&mut view, 1).data_dirs.values_mut() {
+        dir.is_unreadable = true;
+    }
+    let why = has_data(&view, &host(1)).blindness();
+    assert!(matches!(why, Some(Blindness::NotPermitted(_))), "{why:?}");
+
+    facts(&mut view, 1).container_obstacle = Some(ContainerObstacle {
+        what: "several containers run etcd".to_owned(),
+        help: String::new(),
+        explains_silence: true,
+    });
+    let why = has_data(&view, &host(1)).blindness();
+    assert_eq!(why, Some(Blindness::NotRead));
 }
