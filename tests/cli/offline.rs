@@ -318,7 +318,7 @@ fn a_refusal_says_once_why_a_host_is_unreachable() {
     sandbox.write("greet.etcdrb", text.as_bytes());
 
     let output = sandbox.runbook(&["exec", "greet.etcdrb", "-i", "web.inv"]);
-    output.assert_stderr(4, &["REFUSES", "`far` is unreachable"]);
+    output.assert_stderr(4, &["refused by reachable", "`far` is unreachable"]);
     let screen = output.stdout + &output.stderr;
     assert_eq!(screen.matches("port 1:").count(), 1, "{screen}");
 }

@@ -37,7 +37,7 @@ fn failed_run(inventory: &[&str], hosts: &str) -> Fixture {
     assert!(fixture.has_file("h1.first") && !fixture.has_file("h1.second"));
     // The suggested command works without changes.
     let run = run_id(&fixture);
-    let next = format!("runbook resume {run}   #");
+    let next = format!("runbook resume {run}\n");
     assert!(output.stderr.contains(&next), "{}", output.stderr);
     fixture
 }

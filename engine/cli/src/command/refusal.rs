@@ -8,6 +8,7 @@ use runbook_operations::context::{Context, Failure};
 use runbook_operations::health::refusal::{Obstacle, way_forward};
 use runbook_operations::inputs::request::RunbookRequest;
 use runbook_operations::plan::obstacles::hide_offers;
+use runbook_operations::plan::real_hosts::PlannedRun;
 use runbook_report::screen::Screen;
 use runbook_report::style::Style;
 use runbook_report::text::escape;
@@ -39,7 +40,8 @@ impl Refusals<'_> {
             hide_offers(&mut failure);
             print_failure(&failure);
         }
-        self.show(&failure.obstacles, stderr_style(), &|text| {
+        let obstacles = &failure.obstacles;
+        self.show(obstacles, obstacles, stderr_style(), &|text| {
             write_stderr(text);
             Ok(())
         })?;
@@ -53,22 +55,30 @@ impl Refusals<'_> {
     }
 
     /// For a plan that is only shown. Like that plan, the reasons go to standard output.
-    pub fn advise(&self, obstacles: &[Obstacle]) -> Result<(), Failure> {
-        self.show(obstacles, stdout_style(), &print)
+    pub fn advise(&self, planned: &PlannedRun) -> Result<(), Failure> {
+        let obstacles = planned.obstacles();
+        let unsaid = if self.replaces(&planned.plan) {
+            &obstacles[..]
+        } else {
+            &[]
+        };
+        self.show(&obstacles, unsaid, stdout_style(), &print)
     }
 
     fn is_verbose(&self) -> bool {
         self.context.is_verbose()
     }
 
-    /// The first line is shown at once, because finding the way forward takes further plans.
+    /// The first line is shown at once, because finding the way forward takes further plans. `unsaid`
+    /// has the obstacles that no plan on the screen has explained.
     fn show(
         &self,
         obstacles: &[Obstacle],
+        unsaid: &[Obstacle],
         style: Style,
         write: &dyn Fn(&str) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let screen = |way, style| Screen::for_refusal(obstacles, way, style, self.is_verbose());
+        let screen = |way, style| Screen::for_refusal(unsaid, way, style, self.is_verbose());
         let unknown = WayForward::default();
         write(&screen(&unknown, style).state())?;
 

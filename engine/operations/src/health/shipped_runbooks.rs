@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use runbook_model::guard::Guard;
 use runbook_model::version::Version;
 use runbook_model::view::View;
-use runbook_plan::{controls_members, sets_members_up};
+use runbook_plan::{PlanError, PlanErrorKind, controls_members, sets_members_up};
 
 use crate::context::{Context, Failure, threads};
 use crate::inputs::inventories;
@@ -22,6 +22,8 @@ const AT_ONCE: usize = 2;
 pub enum Readiness {
     Now,
     OnceQuorumIsLost,
+    /// It wasn't planned, because only the operator has values for these parameters.
+    NeedsParameters(Vec<String>),
     Refused(String),
 }
 
@@ -67,6 +69,9 @@ fn plan_one(request: &RunbookRequest, view: &View, context: &Context) -> Readine
     let plan = match plan_dry_run(request, context) {
         Ok(planned) => planned.plan,
         Err(failure) => {
+            if let Some(names) = missing_parameters(&failure) {
+                return Readiness::NeedsParameters(names);
+            }
             let message = failure.reports.first().map(ToString::to_string);
             return Readiness::Refused(message.unwrap_or_default());
         }
@@ -86,6 +91,20 @@ fn plan_one(request: &RunbookRequest, view: &View, context: &Context) -> Readine
         [guard] if matches!(guard.guard, Guard::QuorumLost { .. }) => Readiness::OnceQuorumIsLost,
         [guard, ..] => Readiness::Refused(guard.verdict.headline().to_owned()),
     }
+}
+
+/// None if planning has failed for any other reason.
+fn missing_parameters(failure: &Failure) -> Option<Vec<String>> {
+    let names =
+        failure
+            .reports
+            .iter()
+            .map(|report| match report.downcast_ref::<PlanError>()?.kind() {
+                PlanErrorKind::MissingParameter { name, .. } => Some(name.clone()),
+                _ => None,
+            });
+    let names: Vec<_> = names.collect::<Option<_>>()?;
+    (!names.is_empty()).then_some(names)
 }
 
 /// The parameter that a runbook requires, with a value that fits this cluster.

@@ -1,9 +1,9 @@
 //! A plan as text for a terminal.
 
+use runbook_diagnosis::advice::{guard_name, own_line};
 use runbook_model::action::{Action, Resource};
 use runbook_model::change::ClusterChange;
-use runbook_model::guard::Guard;
-use runbook_model::guard::{PlannedVerdict, Verdict};
+use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
 use runbook_model::plan::{
     Change, OnFailure, Plan, PlanItem, PlanStep, PlannedAction, PlannedGuard, Strategy,
@@ -20,7 +20,6 @@ use super::{
 use crate::impact::Impact;
 use crate::review::{ActionRow, Tone, step_row};
 use crate::style::Style;
-use crate::text::paragraph;
 use crate::text::{escape, escape_lines, indent, pad, wrap};
 
 pub fn human(plan: &Plan, style: Style, detail: Detail) -> String {
@@ -57,7 +56,18 @@ struct Page<'p> {
 impl Page<'_> {
     fn guards(self, guards: &[PlannedGuard], margin: &str) -> String {
         let shown = guards.iter().filter(|one| self.detail.shows_guard(one));
-        shown.map(|one| guard(one, self.style, margin)).collect()
+        shown
+            .map(|one| guard(one, self.guard_text(one), self.style, margin))
+            .collect()
+    }
+
+    /// The reader of a shipped runbook has never seen the variables of the guard that refuses it.
+    fn guard_text(self, guard: &PlannedGuard) -> &str {
+        let is_shipped = own_line(self.plan, guard.place).is_none();
+        match guard_name(&guard.text) {
+            Some(name) if is_shipped && guard.refuses() && !self.detail.verbose => name,
+            Some(_) | None => &guard.text,
+        }
     }
 
     /// Wrapped, with its further lines indented.
@@ -246,7 +256,7 @@ fn size_change(plan: &Plan) -> Option<String> {
     })
 }
 
-fn guard(guard: &PlannedGuard, style: Style, margin: &str) -> String {
+fn guard(guard: &PlannedGuard, text: &str, style: Style, margin: &str) -> String {
     let (word, within) = match (guard.within_ms, guard.warn_only) {
         (Some(ms), _) => (
             "ensure",
@@ -270,7 +280,7 @@ fn guard(guard: &PlannedGuard, style: Style, margin: &str) -> String {
     let mut out = wrap(
         &format!(
             "{margin}{mark} {word} {}{within}: {}",
-            escape(&guard.text),
+            escape(text),
             style.dim(observed)
         ),
         style.width,
@@ -497,10 +507,12 @@ fn footer(page: Page<'_>, left_out: Option<String>) -> String {
         out += &step(page, s, "  ", s.quorum_after);
     }
     let verdict = match summary.concerns() {
-        _ if !summary.refusing.is_empty() => style.bad(format!(
-            "REFUSED by {}",
-            escape(&summary.refusing.join(", "))
-        )),
+        _ if !summary.refusing.is_empty() => {
+            let refusing = plan.requires.iter().filter(|guard| guard.refuses());
+            let mut names: Vec<_> = refusing.map(|guard| page.guard_text(guard)).collect();
+            names.dedup();
+            style.bad(format!("REFUSED by {}", escape(&names.join(", "))))
+        }
         Some((tone, text)) => style.tone(tone, escape(&text)),
         None => style.good("no guard refuses the run"),
     };
@@ -532,52 +544,4 @@ pub(crate) fn describe_on_failure(plan: &Plan) -> &'static str {
             "roll back, unless the point of no return has been passed"
         }
     }
-}
-
-/// The header of the plan, and only the guards that refuse the run.
-pub fn refused(plan: &Plan, style: Style) -> String {
-    let mut out = header(plan, style, Detail::BRIEF);
-    out.push('\n');
-
-    // One cause is printed once, however many guards it makes refuse.
-    let all: Vec<_> = plan.requires.iter().filter(|g| g.refuses()).collect();
-    let is_about_hosts = |g: &PlannedGuard| matches!(g.guard, Guard::Reachable { .. });
-    let lacks_hosts = all.iter().any(|g| is_about_hosts(g));
-    let mut refusing: Vec<&PlannedGuard> = Vec::new();
-    let mut others = Vec::new();
-    for planned in all {
-        let is_unchecked = lacks_hosts
-            && !is_about_hosts(planned)
-            && matches!(*planned.verdict, Verdict::Unknown { .. });
-        let is_repeated = refusing
-            .iter()
-            .any(|known| known.verdict.text() == planned.verdict.text());
-        if is_unchecked || is_repeated {
-            others.push(planned.text.as_str());
-        } else {
-            refusing.push(planned);
-        }
-    }
-
-    for planned in refusing {
-        // Whether an override gets the run through is only known once that has been planned.
-        let mut planned = PlannedGuard {
-            override_name: None,
-            ..planned.clone()
-        };
-        // The command's error gives the reason for each host, and the fix.
-        let is_violated = matches!(*planned.verdict, Verdict::Violated { .. });
-        if is_about_hosts(&planned) && is_violated && !planned.negated {
-            let observed = "see the error below".to_owned();
-            planned.verdict = PlannedVerdict::observed(Verdict::Violated {
-                observed,
-                help: None,
-            });
-        }
-        out += &guard(&planned, style, "  ");
-    }
-    if !others.is_empty() {
-        out += &(paragraph("  for the same reason: ", &others.join(", "), style) + "\n");
-    }
-    out
 }

@@ -7,7 +7,7 @@ use runbook_model::guard::Verdict;
 use runbook_model::plan::Plan;
 use runbook_model::units::duration;
 
-use super::event_lines::{describe_result, not_undone};
+use super::event_lines::describe_result;
 use super::excerpt::Excerpt;
 use super::failures::{ActionFailure, failures};
 use super::kept_data::kept_data;
@@ -112,8 +112,8 @@ fn add_notes(screen: &mut Screen, tracker: &Tracker, plan: &Plan, end: &RunEnd) 
         let text = format!("cluster now: {} {health}", plan.cluster);
         screen.add_note(Entry::new(tone, text));
     }
-    for change in not_undone(end) {
-        screen.add_note(Entry::new(Tone::Plain, format!("not undone: {change}")));
+    for (label, change) in tracker.left_behind(end) {
+        screen.add_note(Entry::new(Tone::Plain, format!("{label}: {change}")));
     }
     for warning in &tracker.warnings {
         screen.warn(format!("warning: {}", warning.text), Vec::new());

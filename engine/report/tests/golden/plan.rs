@@ -1,6 +1,6 @@
 use insta::assert_snapshot;
 use runbook_model::guard::{PlannedVerdict, Verdict};
-use runbook_report::plan::{Detail, human, json, refused};
+use runbook_report::plan::{Detail, human, json};
 use runbook_report::style::Style;
 
 use crate::support::{TERMINAL, plan};
@@ -34,11 +34,6 @@ pub fn refused_plan() -> runbook_model::plan::Plan {
         }
     }
     plan
-}
-
-#[test]
-fn refused_run_shows_only_refusing_guards() {
-    assert_snapshot!(refused(&refused_plan(), TERMINAL));
 }
 
 #[test]

@@ -335,10 +335,13 @@ const REASON_LENGTH: usize = 120;
 
 fn runbook_table(started: &BTreeMap<&str, Readiness>) -> String {
     let (mut now, mut later, mut refused) = (Vec::new(), Vec::new(), String::new());
+    let mut unplanned = Vec::new();
     let cells = |(name, start): (&&str, &Readiness)| {
         let why = match start {
             Readiness::Refused(why) => escape(why),
-            Readiness::Now | Readiness::OnceQuorumIsLost => String::new(),
+            Readiness::Now | Readiness::OnceQuorumIsLost | Readiness::NeedsParameters(_) => {
+                String::new()
+            }
         };
         [
             (*name).to_owned(),
@@ -350,6 +353,9 @@ fn runbook_table(started: &BTreeMap<&str, Readiness>) -> String {
         match start {
             Readiness::Now => now.push(*name),
             Readiness::OnceQuorumIsLost => later.push(*name),
+            Readiness::NeedsParameters(names) => {
+                unplanned.push(format!("{name} (`{}`)", names.join("`, `")));
+            }
             Readiness::Refused(_) => {
                 let _ = writeln!(refused, "  {line}");
             }
@@ -361,6 +367,13 @@ fn runbook_table(started: &BTreeMap<&str, Readiness>) -> String {
             text,
             "These work once quorum is lost:\n  {}",
             later.join(", ")
+        );
+    }
+    if !unplanned.is_empty() {
+        let _ = writeln!(
+            text,
+            "These weren't checked, because they need a parameter:\n  {}",
+            unplanned.join(", ")
         );
     }
     if !refused.is_empty() {

@@ -230,7 +230,7 @@ fn dry_run(args: &ExecArgs, refusals: &Refusals<'_>) -> CommandResult {
     } else {
         show_dry_run(args, &planned, &footer, context)?
     };
-    refusals.advise(&planned.obstacles())?;
+    refusals.advise(&planned)?;
     Ok(code)
 }
 

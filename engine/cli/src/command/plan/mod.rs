@@ -186,7 +186,9 @@ fn plan_hosts(
         .as_ref()
         .map(|_| (&*context.environment.operator, planned.view.now));
     footer.origin = planned.origin(now, context);
-    print_plan(&planned.plan, args.format, detail, &footer)?;
+    if args.format != PlanFormat::Human || !refusals.replaces(&planned.plan) {
+        print_plan(&planned.plan, args.format, detail, &footer)?;
+    }
     if let Some(saved) = &saved {
         print_saved(saved, &footer.origin);
     }
@@ -194,7 +196,7 @@ fn plan_hosts(
         eprint!("{}", describe_unfinished(&run, stderr_style()));
     }
     if args.format == PlanFormat::Human {
-        refusals.advise(&planned.obstacles());
+        refusals.advise(&planned)?;
     }
     Ok(args.exit_code(&planned.plan, dry_run_exit_code(&planned)))
 }

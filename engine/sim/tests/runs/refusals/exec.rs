@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use miette::Diagnostic as _;
-use runbook_diagnosis::advice::Obstacle;
+use runbook_diagnosis::advice::{Obstacle, WayForward};
 use runbook_dsl::checked::{CheckedRunbook, SourceText};
 use runbook_dsl::{Loader, LoaderError};
 use runbook_inventory::Overrides;
@@ -13,7 +13,8 @@ use runbook_model::event::RunEnd;
 use runbook_model::last_check::Initiator;
 use runbook_model::plan::Plan;
 use runbook_plan::{FileDigest, Files, PlanError, Request, plan, prepare};
-use runbook_report::plan::{Detail, human, refused};
+use runbook_report::plan::{Detail, human};
+use runbook_report::screen::Screen;
 use runbook_report::style::Style;
 use runbook_run::{RunOptions, execute, observe, stop_channel};
 use runbook_sim::{MemoryJournal, SimWorld};
@@ -129,12 +130,13 @@ pub fn exec_shipped(
         let text = match &refusal {
             // The command goes on to plan these offers, which `advice` tests.
             Some(_) => {
-                let obstacles = Obstacle::from_plan(&plan, &view).into_iter();
-                let offers = obstacles.flat_map(|obstacle| obstacle.offers);
-                let mut screen = refused(&plan, Style::PLAIN);
-                // The command's error follows, with the reason for each host that it can't use.
+                let obstacles = Obstacle::from_plan(&plan, &view);
+                let way = WayForward::default();
+                let mut screen = Screen::for_refusal(&obstacles, &way, Style::PLAIN, false).text();
+                let offers = obstacles.into_iter().flat_map(|obstacle| obstacle.offers);
+                // The command adds the help for the hosts that it can't use.
                 let errors = view.hosts.values().filter_map(|facts| facts.as_ref().err());
-                screen.extend(errors.map(|error| format!("{error}\n{}\n", error.help())));
+                screen.extend(errors.map(|error| format!("{}\n", error.help())));
                 offers.fold(screen, |text, offer| format!("{text}{offer}\n"))
             }
             None => human(&plan, Style::PLAIN, Detail::BRIEF),
