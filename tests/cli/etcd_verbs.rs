@@ -259,7 +259,7 @@ fn a_key_is_put_once_resumed_and_rolled_back() {
     let first = exec(&cluster, &lines, &secrets);
     assert_says(&first, 2, "absent -> secret value");
     assert_says(&first, 2, "Does puts 2 keys");
-    assert_says(&first, 2, "Loses the old value of 1 key");
+    assert_says(&first, 2, "shell command in step 3; the old value of 1 key");
     assert!(!first.stdout.contains("hush"));
     sandbox.write("go", b"");
     cluster.succeeds(&[&["resume", "last"][..], &secrets].concat());
