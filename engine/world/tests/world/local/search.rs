@@ -80,7 +80,7 @@ async fn it_says_why_it_stopped_and_who_can_write() {
 
 #[tokio::test]
 async fn found_files_are_read_or_explained() {
-    let script = r"cp $db a; head -c 9000 $db >b; { printf Salted__; cat a; } >c; cp a e; tar -czf d a e; rm e";
+    let script = r"cp $db a; head -c 9000 $db >b; { printf Salted__; cat a; } >c; cp -p a e; tar -czf d a e; rm e";
     let (lab, result) = search(script, CopySearch::Complete).await;
     let mut seen = Vec::new();
     for (found, is_whole) in result.found.iter().zip([false, true, false, true]) {
