@@ -181,3 +181,27 @@ fn status_lists_snapshots_once_no_run_needs_them() {
     fs::remove_file(held).unwrap();
     assert_eq!(listed(), 0);
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_line_without_bump_raises_the_revision() {
+    let cluster = LocalCluster::new(1, 1);
+    let put = |value| {
+        let answer = cluster.etcdctl(&["put", "key", value, "-w", "json"]);
+        let answer: serde_json::Value = serde_json::from_str(&answer).unwrap();
+        answer["header"]["revision"].as_i64().unwrap()
+    };
+    let snapshot = cluster.sandbox.path().join("backup.db");
+    cluster.etcdctl(&["snapshot", "save", snapshot.to_str().unwrap()]);
+    put("one");
+    let seen = put("two");
+    let shipped = cluster.succeeds(&["view", "restore"]).stdout;
+    let own = shipped.replace("bump bump", "");
+    assert_ne!(own, shipped);
+    cluster.sandbox.write("own.etcdrb", own.as_bytes());
+
+    let words = "exec own.etcdrb -i 1.inv --yes -e snapshot=backup.db --override restore-over-live --reason test";
+    cluster.succeeds(&words.split(' ').collect::<Vec<_>>());
+
+    assert!(put("three") > seen);
+}

@@ -900,7 +900,7 @@ pub static VERBS: &[VerbEntry] = &[
                 "bump",
                 "bump",
                 INT,
-                "number of revisions to skip so that watchers notice the restore, if the host's tools support it",
+                "number of revisions to skip so that watchers notice the restore; 1_000_000_000 by default, and 0 lets the revision go back",
             )),
             optional(positional(
                 "alone",

@@ -34,7 +34,7 @@ pub enum Harm {
     UnreadV2Keys { hosts: Vec<HostName> },
     /// The run removes every member that the API servers on these hosts use.
     StrandedApiServers { hosts: Vec<HostName> },
-    /// The runbook asks for a bump, but neither this tool nor an upload makes it.
+    /// The restore needs a bump, but neither this tool nor an upload makes it.
     NoBump { tool: String },
 }
 

@@ -5,6 +5,9 @@ use runbook_model::data::{CopyState, found};
 use runbook_model::host::HostName;
 use runbook_model::view::{SnapshotFacts, View};
 
+/// For a line without `bump`. The shipped runbooks have the same default.
+pub(super) const DEFAULT_BUMP: i64 = 1_000_000_000;
+
 #[derive(Clone, Copy)]
 pub(super) struct Revisions {
     /// Where the restored data ends. None if that is unknown.
@@ -53,11 +56,11 @@ impl Revisions {
         (start - source).saturating_add(step.saturating_mul(steps))
     }
 
-    /// The warning for a restore without a bump.
+    /// The warning for a restore with `bump 0`.
     pub(super) fn fall(self) -> Option<String> {
         let source = self.source.filter(|source| *source < self.highest)?;
         Some(format!(
-            "without `bump`, the revision goes back to {source}: restart the clients that watch, or they miss events"
+            "without a bump, the revision goes back to {source}: restart the clients that watch, or they miss events"
         ))
     }
 }

@@ -15,7 +15,7 @@ use runbook_model::units;
 use runbook_model::view::SnapshotFacts;
 use runbook_snapshot::ids;
 
-use super::bump::Revisions;
+use super::bump::{DEFAULT_BUMP, Revisions};
 use super::member::configure::new_cluster_token;
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
 use crate::error::{PlanErrorKind, PlanResult};
@@ -222,7 +222,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let removal = |path| context.view.removed_leases.get(path);
     let from = found.and_then(|(path, _)| context.view.uploaded_snapshot(path, removal(path)));
     let from = from.as_ref();
-    let requested_bump = call.int("bump").filter(|bump| *bump > 0);
+    let requested_bump = Some(call.int("bump").unwrap_or(DEFAULT_BUMP)).filter(|bump| *bump > 0);
     // `without-bump` is the way around an upload whose bump fails.
     let upload_can_bump = context.uploads.contains(&snapshot) && !call.run.accepts_no_bump;
     let bump = requested_bump.filter(|_| tool.restore_bump || upload_can_bump);
