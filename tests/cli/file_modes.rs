@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::process::Command;
 
 use flate2::write::GzEncoder;
 
@@ -45,7 +46,7 @@ fn a_replaced_file_keeps_its_mode_unless_the_runbook_names_one() {
 
 #[test]
 fn a_new_file_is_only_public_if_its_content_may_be() {
-    let uploads = ["note", "key", "etcd.db", "etcd.db.gz"];
+    let uploads = ["note", "key", "etcd.db", "etcd.db.gz", "der", "p12", "crt"];
     let templates = ["note.j2", "key.j2"];
     let upload = |name| format!("upload \"{{dir}}/{name}\" to \"{{dir}}/out/{name}\"\n");
     let template = |name| format!("template \"{name}\" to \"{{dir}}/out/{name}\"\n");
@@ -57,6 +58,13 @@ fn a_new_file_is_only_public_if_its_content_may_be() {
         .write_all(&sandbox.write_snapshot("etcd.db"))
         .unwrap();
     sandbox.write("etcd.db.gz", &packed.finish().unwrap());
+    let script = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=a -keyout pem -out pem.crt
+        openssl pkey -in pem -outform DER -out der
+        openssl pkcs12 -export -inkey pem -in pem.crt -passout pass: -out p12
+        openssl x509 -in pem.crt -outform DER -out crt";
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", script]).current_dir(sandbox.path());
+    assert!(shell.output().unwrap().status.success());
     sandbox.write("note", b"hello\n");
     sandbox.write("key", KEY);
     sandbox.write("templates/note.j2", b"hello\n");
@@ -64,6 +72,9 @@ fn a_new_file_is_only_public_if_its_content_may_be() {
 
     fixture.own("exec", &["--yes"]).assert_stderr(0, &[]);
     let written = |name| mode(&fixture, &format!("out/{name}"));
-    assert_eq!(uploads.map(written), [0o644, 0o600, 0o600, 0o600]);
+    assert_eq!(
+        uploads.map(written),
+        [0o644, 0o600, 0o600, 0o600, 0o600, 0o600, 0o644]
+    );
     assert_eq!(templates.map(written), [0o644, 0o600]);
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::io::Read as _;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -237,6 +238,13 @@ impl Files for LocalFiles {
         let found = std::fs::metadata(path).ok()?;
         let is_public = found.is_file() && found.mode() & 0o004 != 0;
         (is_public && found.len() <= limit).then(|| self.text(path))?
+    }
+
+    fn first_bytes(&self, path: &str) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        // The file's digest reports why it can't be read.
+        let _ = std::fs::File::open(path).and_then(|file| file.take(16).read_to_end(&mut bytes));
+        bytes
     }
 
     fn may_be_snapshot(&self, path: &str) -> bool {

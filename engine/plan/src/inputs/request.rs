@@ -68,6 +68,11 @@ pub trait Files {
         None
     }
 
+    /// At least the first 16 bytes of a file, unless it is shorter or can't be read.
+    fn first_bytes(&self, _path: &str) -> Vec<u8> {
+        Vec::new()
+    }
+
     /// Whether a file may hold etcd's data.
     fn may_be_snapshot(&self, _path: &str) -> bool {
         false

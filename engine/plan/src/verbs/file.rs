@@ -287,6 +287,7 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
     let is_private = digest.is_none()
         || context.view.snapshots.contains_key(&source)
         || files.may_be_snapshot(&source)
+        || shown_files::is_binary_key(&files.first_bytes(&source))
         || (files.text(&source)).is_some_and(|text| shown_files::has_private_key(&text));
     let file = PlannedUpload {
         digest,
