@@ -63,6 +63,8 @@ pub enum BackupError {
         risk: String,
         vault: String,
     },
+    #[error("the backup wouldn't be encrypted: `{0}` is set, but `backup_recipients` isn't")]
+    MisspelledRecipients(String),
     #[error("the last backup is {protection}, but this one wouldn't be: `{setting}` isn't set")]
     LessProtection {
         setting: &'static str,
@@ -307,6 +309,9 @@ impl BackupError {
                 "if only one machine saves this cluster's backups, set `backup_conditional_writes=false` in the inventory"
             }
             Self::UnreadSetting { .. } => Unread::HELP,
+            Self::MisspelledRecipients(_) => {
+                "correct the name. If it is another tool's variable, set `backup_recipients` to an empty value"
+            }
             Self::LessProtection { setting, .. } => {
                 return format!(
                     "set it in the inventory, or run the command in the directory with your `group_vars`. To do without it from now on, add `-e {setting}=` once"

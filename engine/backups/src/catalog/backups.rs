@@ -77,7 +77,7 @@ impl Backups {
     }
 
     fn check_can_add(&self) -> Result<(), BackupError> {
-        recipients(&self.keys)?;
+        self.keys.check_recipients()?;
         signing_key(&self.keys, Timestamp::now())?;
         self.check_protection(&self.recent(&self.names()?, Purpose::Adding)?)
     }

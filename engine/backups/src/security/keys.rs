@@ -45,6 +45,8 @@ pub struct BackupKeys {
     pub may_drop_encryption: bool,
     /// The same for `backup_signing_key`.
     pub may_drop_signature: bool,
+    /// A variable that seems to be meant as `backup_recipients`, which isn't set.
+    pub misspelled_recipients: Option<String>,
     /// The store of this control node's last backup of the cluster, if that was encrypted.
     pub last_encrypted_store: Option<PathBuf>,
     pub memory: Memory,
@@ -52,8 +54,12 @@ pub struct BackupKeys {
 
 impl BackupKeys {
     /// # Errors
-    /// If one of the recipients isn't a public key.
+    /// If one of the recipients isn't a public key, or their variable's name is misspelled.
     pub fn check_recipients(&self) -> Result<(), BackupError> {
+        // No earlier backup shows that the first one was meant to be encrypted.
+        if let Some(name) = &self.misspelled_recipients {
+            return Err(BackupError::MisspelledRecipients(name.clone()));
+        }
         crate::encryption::recipients(self).map(drop)
     }
 

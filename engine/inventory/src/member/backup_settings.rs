@@ -39,6 +39,8 @@ pub struct BackupSettings {
     pub has_typed_recipients: bool,
     /// The same for `backup_signing_key`.
     pub has_typed_signing_key: bool,
+    /// If `backup_recipients` isn't set: a variable whose name is one typo away from it.
+    pub misspelled_recipients: Option<String>,
 }
 
 /// For each setting that may have another value than it seems to have: the vault that could set it,
@@ -90,6 +92,7 @@ impl Inventory {
         let settings = BackupSettings {
             has_typed_recipients: is_typed("backup_recipients"),
             has_typed_signing_key: is_typed("backup_signing_key"),
+            misspelled_recipients: self.misspelling_of("backup_recipients", hosts),
             unknown: UnknownSettings {
                 store: hidden("backup_store"),
                 keep: hidden("backup_keep"),
@@ -122,6 +125,21 @@ impl Inventory {
             passphrase_file: passphrase_file.as_deref().map(local),
         };
         Errors::unless_empty(problems, settings)
+    }
+
+    fn misspelling_of(&self, wanted: &str, hosts: &[HostName]) -> Option<String> {
+        if hosts.iter().any(|host| self.var(host, wanted).is_some()) {
+            return None;
+        }
+        let mut warnings = hosts.iter().flat_map(|host| self.member_warnings(host));
+        warnings.find_map(|warning| match *warning.kind {
+            ProblemKind::UnknownVariable { name, suggestion }
+                if suggestion.as_deref() == Some(wanted) =>
+            {
+                Some(name)
+            }
+            _ => None,
+        })
     }
 
     fn secret_kinds(
