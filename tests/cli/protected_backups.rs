@@ -397,3 +397,65 @@ fn a_held_snapshot_is_encrypted_and_moved_by_the_next_backup() {
     assert_eq!(verified.matches("valid").count(), 2, "{verified}");
     assert!(!ends_with(0, &cluster, "backups").contains("suspect"));
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_misspelled_name_does_not_turn_encryption_off() {
+    let cluster = deployed(1, "");
+    let key = new_key(&cluster, "key");
+    set(&cluster, &format!("backup_recipient={key}"));
+
+    let text = ends_with(10, &cluster, "exec backup --yes");
+    assert!(text.contains("wouldn't be encrypted"), "{text}");
+    assert!(files_in(&cluster, "/snapshot.db").is_empty());
+
+    set(&cluster, "backup_recipients=");
+    ends_with(0, &cluster, "exec backup --yes");
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_saved_plan_or_a_resumed_backup_moves_the_snapshot_of_a_superseded_recovery() {
+    for is_saved_plan in [true, false] {
+        let cluster = deployed(3, "backup_store=store\n");
+        let sandbox = &cluster.sandbox;
+        let key = new_key(&cluster, "key");
+        set(&cluster, &format!("backup_recipients={key}"));
+        fs::create_dir(sandbox.path().join("store")).unwrap();
+        let go = sandbox.path().join("go");
+        let write_with_wait = |runbook: &str, step: &str| {
+            let wait = format!(
+                "step \"Wait\" on here {{ shell \"test -e {}\" changes nothing }}\n{step}",
+                go.display()
+            );
+            let text = cluster.succeeds(&["view", runbook]).stdout;
+            let text = text.replacen(step, &wait, 1);
+            let text = text.replace("rollback before irreversible, else pause", "pause");
+            sandbox.write("own.etcdrb", text.as_bytes());
+        };
+        let held = || {
+            fs::read_dir(sandbox.path().join("state/held"))
+                .unwrap()
+                .count()
+        };
+
+        lose_majority(&cluster);
+        write_with_wait("recover-majority", "step \"Push the snapshot\"");
+        ends_with(2, &cluster, "exec own.etcdrb --yes");
+        ends_with(0, &cluster, "exec recover-majority --yes");
+        assert_eq!(held(), 2, "the first run's snapshot and its manifest");
+
+        if is_saved_plan {
+            ends_with(0, &cluster, "plan backup -o backup.plan");
+            ends_with(0, &cluster, "exec backup.plan");
+        } else {
+            write_with_wait("backup", "step \"");
+            ends_with(2, &cluster, "exec own.etcdrb --yes");
+            fs::write(&go, "").unwrap();
+            ends_with(0, &cluster, "resume last");
+        }
+        assert_eq!(held(), 0);
+        let verified = ends_with(0, &cluster, "backups verify --all -e backup_identity=key");
+        assert_eq!(verified.matches("valid").count(), 3, "{verified}");
+    }
+}

@@ -9,6 +9,7 @@ pub mod history;
 pub(crate) mod host_runs;
 mod last_run;
 pub mod later_runs;
+mod new_backups;
 mod overtaken;
 mod reconnect;
 pub mod rehearsal;

@@ -18,7 +18,7 @@ use crate::cluster::{host_facts, name_on_hosts};
 use crate::context::{Context, Failure, Notice, exit};
 use crate::inputs::command_line::{is_secret, quoted};
 use crate::inputs::request::{
-    ConnectionOptions, InventoryRequest, MEMBER_GROUP, RunHosts, VariableOptions,
+    ClusterRequest, ConnectionOptions, InventoryRequest, MEMBER_GROUP, RunHosts, VariableOptions,
 };
 use crate::inputs::secret_variables;
 use crate::inputs::{backups, inventories};
@@ -40,6 +40,16 @@ pub struct Reconnection {
     pub group: String,
     /// The plan's members, with the certificates and passwords of this machine.
     pub members: BTreeMap<HostName, MemberSpec>,
+}
+
+impl Reconnection {
+    pub(super) fn cluster_request(&self) -> ClusterRequest {
+        ClusterRequest {
+            inventory: InventoryRequest::new(self.sources.clone(), &self.variables),
+            connection: self.connection.clone(),
+            group: self.group.clone(),
+        }
+    }
 }
 
 /// Reads the run's inventory again. One passed with -i overrides the recorded one, and may differ

@@ -11,6 +11,7 @@ use runbook_report::rehearsal::{RehearsalTimes, rehearsal_times};
 use runbook_run::{RunState, check_resume, check_rollback, steps_that_may_run, with_secret_givers};
 
 use super::later_runs::{Origin, leave_to_operator};
+use super::new_backups::record_planned;
 use super::reconnect::Reconnection;
 use super::sequence::{LastRun, continue_sequence};
 use super::start::StartOptions;
@@ -77,7 +78,11 @@ pub fn resume_run(
         context.watch_interrupt()?;
     }
 
-    let end = carry_on(run, &request, Continuation::Resume(options), context)?;
+    let before = RunState::fold(&run.records);
+    let cluster = run.hosts.cluster_request();
+    let result = carry_on(run, &request, Continuation::Resume(options), context);
+    record_planned(&plan, &before, &result, &cluster, context);
+    let end = result?;
     let last = match origin {
         Some(origin) if continues && matches!(end, RunEnd::Done { .. }) => {
             if request.yes {

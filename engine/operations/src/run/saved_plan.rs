@@ -5,10 +5,12 @@ use runbook_model::advice::command::PLAN;
 use runbook_model::event::RunEnd;
 use runbook_model::saved_plan::PlanRequest;
 use runbook_plan::PlanFile;
+use runbook_run::RunState;
 
 use super::checkout::in_this_checkout;
 use super::drift::DriftCheck;
 use super::later_runs::{Origin, leave_to_operator};
+use super::new_backups::record_planned;
 use super::single_use::{check_not_started, check_unused, mark_used};
 use super::start::{StartOptions, admit, execute_plan};
 use crate::context::{Context, Failure, exit};
@@ -133,7 +135,11 @@ impl SavedRun {
             mark_used(&runs_dir(context), digest, &planned.plan, context)?;
         }
         let origin = Origin::from_planned(&planned, context);
-        let end = execute_plan(planned, Some(digest.clone()), options.questions, context)?;
+        let plan = planned.plan.clone();
+        let result = execute_plan(planned, Some(digest.clone()), options.questions, context);
+        let cluster = self.request.cluster();
+        record_planned(&plan, &RunState::default(), &result, &cluster, context);
+        let end = result?;
         leave_to_operator(origin, &end)?;
         Ok(end)
     }

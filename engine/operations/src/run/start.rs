@@ -11,9 +11,8 @@ use runbook_report::plan::summarize;
 use runbook_report::text::escape;
 
 use super::supervise::{Questions, Supervision, Work};
-use super::{ca_key, results, start_at};
+use super::{ca_key, new_backups, results, start_at};
 use crate::context::{Context, Failure, Notice, RunStart, exit};
-use crate::health::backup_attempts::record_attempt;
 use crate::inputs::backups::try_bucket;
 use crate::inputs::command_line::continuation_flags;
 use crate::inputs::command_line::unstored_flags;
@@ -61,7 +60,7 @@ pub(crate) fn run_checked(
     {
         let is_saved = matches!(result, Ok(RunEnd::Done { .. }))
             || does_more && result.is_ok() && inputs.files.has_saved_backup();
-        record_attempt(store, is_saved, context);
+        new_backups::record(store, is_saved, context);
     }
     result
 }
