@@ -323,6 +323,30 @@ fn a_fleet_prints_the_next_command_of_each_cluster() {
     }
 }
 
+#[runbook_test::needs(server)]
+#[test]
+fn a_repeated_wave_succeeds_once_its_later_runs_are_no_longer_due() {
+    let fleet = LocalFleet::prepare(&["a"], "");
+    let sandbox = fleet.sandbox();
+    let file = sandbox.path().join("a.db");
+    let runbook = r#"runbook first {
+          about "A test."
+          edition 1
+          run "deploy.etcdrb"
+          then run "backup.etcdrb" with to = "FILE" when not succeeds(first(group(etcd)), "test -e FILE")
+        }"#;
+    let runbook = runbook.replace("FILE", file.to_str().unwrap());
+    sandbox.write("first.etcdrb", runbook.as_bytes());
+    let plan = fleet.all(&["plan", "first.etcdrb", "-o", "fleet.plan"]);
+    plan.assert_stderr(0, &[]);
+    let wave = || sandbox.runbook(&["exec", "fleet.plan", "--yes", "--wave", "1"]);
+
+    wave().assert_stderr(3, &["exec backup.etcdrb"]);
+    wave().assert_stderr(3, &["exec backup.etcdrb"]);
+    fs::write(file, "").unwrap();
+    wave().assert_stderr(0, &[]);
+}
+
 const WORD: &str = "canary-7f3";
 
 /// Only the first runbook has the secret `key`. The inventory makes `dsn` from it.

@@ -22,10 +22,11 @@ use serde_json::{Value as Json, json};
 
 use super::reconnect::Reconnection;
 use crate::cluster::RealWorld;
+use crate::cluster::observe::{Inquiry, Observed, observe_all};
 use crate::context::threads::lock;
 use crate::context::{Context, Failure, exit};
 use crate::inputs::command_line::{is_secret, with_request};
-use crate::inputs::request::{ClusterRequest, InventoryRequest, RunbookRequest};
+use crate::inputs::request::RunbookRequest;
 use crate::inputs::runbooks::shipped_name;
 use crate::inputs::stored_runs::{runs_dir, unreadable};
 use crate::inputs::{inventories, secret_variables};
@@ -206,14 +207,9 @@ impl Origin {
         hosts: &Reconnection,
         context: &Context,
     ) -> Option<Self> {
-        let cluster = ClusterRequest {
-            inventory: InventoryRequest::new(hosts.sources.clone(), &hosts.variables),
-            connection: hosts.connection.clone(),
-            group: hosts.group.clone(),
-        };
         (!plan.then.is_empty()).then(|| Self {
             plan: plan.clone(),
-            request: cluster.with_runbook(plan.runbook.clone()),
+            request: hosts.cluster_request().with_runbook(plan.runbook.clone()),
             world: Arc::clone(&hosts.world),
             context: context.clone(),
         })
@@ -262,6 +258,24 @@ impl Origin {
 
     pub(super) fn leave(&self, later: &LaterRun) -> Result<(), Failure> {
         leave(later, None, &self.plan, &self.request, &self.context)
+    }
+
+    /// Leaves these runs to the operator, except those that a `when` rules out now.
+    fn leave_due(&self, all: Vec<LaterRun>, note: Option<&str>) -> Result<(), Failure> {
+        let leave = |later: &LaterRun| leave(later, note, &self.plan, &self.request, &self.context);
+        let mut all = all.into_iter();
+
+        // Until one of them has to run, the cluster is as their conditions will find it.
+        for mut later in all.by_ref() {
+            match self.check(&later)? {
+                Verdict::Violated { .. } => continue,
+                Verdict::Holds { .. } => later.when = None,
+                Verdict::Unknown { .. } => {}
+            }
+            leave(&later)?;
+            break;
+        }
+        all.try_for_each(|later| leave(&later))
     }
 }
 
@@ -342,19 +356,7 @@ pub(crate) fn leave_to_operator(origin: Option<Origin>, end: &RunEnd) -> Result<
     let (Some(origin), RunEnd::Done { .. }) = (origin, end) else {
         return Ok(());
     };
-    let mut all = origin.later_runs()?.into_iter();
-
-    // Until one of them has to run, the cluster is as their conditions will find it.
-    for mut later in all.by_ref() {
-        match origin.check(&later)? {
-            Verdict::Violated { .. } => continue,
-            Verdict::Holds { .. } => later.when = None,
-            Verdict::Unknown { .. } => {}
-        }
-        origin.leave(&later)?;
-        break;
-    }
-    all.try_for_each(|later| origin.leave(&later))
+    origin.leave_due(origin.later_runs()?, None)
 }
 
 /// For a fleet's run that another process has finished. No record says whether its later runs were
@@ -366,10 +368,20 @@ pub(crate) fn leave_again(
 ) -> Result<(), Failure> {
     // Another control node has the journal. The commands then say which outputs they lack.
     let records = runs_dir(context).read(&plan.run).unwrap_or_default();
-    let note = Some("unless you have already run it");
-    let all = with_outputs(plan, &records);
-    all.iter()
-        .try_for_each(|later| leave(later, note, plan, request, context))
+    let Observed { world, .. } = context.block_on(observe_all(
+        &request.cluster(),
+        Inquiry::default(),
+        None,
+        context,
+    ))?;
+    let origin = Origin {
+        plan: plan.clone(),
+        request: request.clone(),
+        world,
+        context: context.clone(),
+    };
+    let note = "unless you have already run it";
+    origin.leave_due(with_outputs(plan, &records), Some(note))
 }
 
 /// Adds a command that a fleet's plan has stored to the [`commands_left`].
