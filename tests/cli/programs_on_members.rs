@@ -1,5 +1,8 @@
 //! A runbook's own programs keep quorum, and do what they declare.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
 use crate::local_cluster::LocalCluster;
 use crate::support::{Fixture, Sandbox};
 
@@ -279,6 +282,47 @@ fn a_run_that_costs_quorum_fails() {
     run.assert_stderr(2, &["0 of 3 members"]);
     cluster.succeeds(&["repair", "-i", "3.inv", "--yes"]);
     cluster.etcdctl(&["put", "probe", "x"]);
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_runbook_without_targets_that_costs_quorum_fails() {
+    let cluster = LocalCluster::new(3, 3);
+    let pids = [2, 3].map(|n| cluster.pid(n).unwrap()).join(" ");
+    let sandbox = &cluster.sandbox;
+    sandbox.write("resize", format!("kill -KILL {pids}").as_bytes());
+    let text = r#"runbook own {
+      about "A test."
+      edition 1
+      param dir: path = "."
+      step "Resize" on here { shell "sh {dir}/resize" }
+    }"#;
+    sandbox.write("own.etcdrb", text.as_bytes());
+
+    let run = sandbox.runbook(&["exec", "own.etcdrb", "-i", "3.inv", "--yes"]);
+
+    run.assert_stderr(2, &["0 of 3 members"]);
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn the_override_lets_a_cluster_without_a_spare_member_end_without_quorum() {
+    for size in [1, 2] {
+        let cluster = LocalCluster::new(size, size);
+        let pid = cluster.pid(1).unwrap();
+        let script = format!("#!/bin/sh\nkill -KILL {pid}\n");
+        cluster.sandbox.write("init.d/etcd", script.as_bytes());
+        let path = cluster.sandbox.path().join("init.d/etcd");
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+        write(
+            &cluster,
+            r#"step "Off" on first(members) { shell "{dir}/init.d/etcd stop" }"#,
+        );
+
+        let words =
+            format!("exec own.etcdrb -i {size}.inv --yes --override lose-quorum --reason test");
+        cluster.succeeds(&words.split(' ').collect::<Vec<_>>());
+    }
 }
 
 #[test]

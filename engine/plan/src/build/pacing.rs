@@ -196,8 +196,10 @@ impl PlanBuilder<'_> {
         if is_too_many {
             self.take_turns(planned, exposure, spare > 0 && !is_allowed);
         }
+        // One or two members have none to spare, so the guard could only refuse. With the override,
+        // it records that the run may end without quorum.
         if let Some(stop) = &exposure.stop
-            && fault_tolerance(quorum.voters) > 0
+            && (fault_tolerance(quorum.voters) > 0 || is_allowed)
         {
             self.require_spare_member(planned, exposure, stop);
         } else if spare == 0 && exposure.has_program && quorum.healthy == quorum.voters {

@@ -413,10 +413,6 @@ pub(crate) fn changes_trees(runbook: &CheckedRunbook) -> bool {
 /// loops around it. The runbook's loops must be unrolled.
 pub(crate) fn disturbed_hosts(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
     let disturbs = |step: &&Step| step.calls.iter().any(may_disturb_member);
-    let has_program = |step: &Step| {
-        let mut calls = step.calls.iter();
-        calls.any(|call| call.verb == Verb::Shell && may_disturb_member(call))
-    };
     let rounds = Item::flatten(runbook.body())
         .into_iter()
         .filter_map(|item| match item {
@@ -431,13 +427,21 @@ pub(crate) fn disturbed_hosts(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
     let mut all: Vec<_> = of_steps.map(|step| &step.on).chain(rounds).collect();
 
     // A program on the control node may reach any host that the runbook is about.
-    let mut local = steps(runbook.body())
-        .into_iter()
-        .filter(|step| step.is_here());
-    if local.any(has_program) {
+    if has_local_program(runbook) {
         all.extend(runbook.targets().iter().map(|target| &target.hosts));
     }
     all
+}
+
+/// Whether a shell command on the control node may stop members.
+pub(crate) fn has_local_program(runbook: &CheckedRunbook) -> bool {
+    let mut all = steps(runbook.body()).into_iter();
+    all.any(|step| step.is_here() && has_program(step))
+}
+
+fn has_program(step: &Step) -> bool {
+    let mut calls = step.calls.iter();
+    calls.any(|call| call.verb == Verb::Shell && may_disturb_member(call))
 }
 
 /// Whether any step turns authentication on.

@@ -114,12 +114,30 @@ pub(super) fn whole_cluster(
         .members
         .first()
         .or(disturbed)
+        .or_else(|| member_of_only_cluster(prepared, &all))
         .map(|member| member.cluster.clone());
     all.retain(|member| Some(&member.cluster) == cluster.as_ref());
     match prepared.members.iter().all(|member| all.contains(member)) {
         true => all,
         false => prepared.members.clone(),
     }
+}
+
+/// A runbook that only works on the control node doesn't say which hosts its shell commands reach. So
+/// it's watched with the inventory's cluster, unless there are several.
+fn member_of_only_cluster<'m>(
+    prepared: &PreparedRequest<'_>,
+    all: &'m [MemberSpec],
+) -> Option<&'m MemberSpec> {
+    let steps = walk::all_steps(&prepared.runbook);
+    if !walk::has_local_program(&prepared.runbook) || !steps.iter().all(|step| step.is_here()) {
+        return None;
+    }
+    let mut allowed = all.iter().filter(|spec| prepared.is_allowed(&spec.host));
+    let first = allowed.next()?;
+    allowed
+        .all(|spec| spec.cluster == first.cluster)
+        .then_some(first)
 }
 
 /// Work on a member's host is work on its cluster, even if the runbook doesn't mention etcd. So the

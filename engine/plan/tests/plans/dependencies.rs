@@ -320,6 +320,19 @@ fn a_local_program_is_watched_if_a_target_has_members() {
 }
 
 #[test]
+fn a_runbook_that_only_works_here_is_watched_with_the_only_cluster() {
+    for (claim, members) in [("", 3), ("leaves etcd", 0)] {
+        let text = format!(
+            "runbook own {{\nabout \"x\"\nedition 1\nstep \"Resize\" on here {{ shell \"resize\" {claim} }}\n}}"
+        );
+        let plan = planned_text(&text, |_| ()).unwrap();
+        assert_eq!(plan.members.len(), members, "{claim}");
+        assert_eq!(plan.must_keep_quorum(), members > 0);
+        assert!(plan.locks_by_host().is_empty());
+    }
+}
+
+#[test]
 fn an_unguarded_loop_waits_after_each_round() {
     let one = format!("for m in members {{\n{}\n}}", local_step("", ""));
     let nested = format!(
