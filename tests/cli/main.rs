@@ -17,6 +17,7 @@ mod conditions;
 mod cron_jobs;
 mod data;
 mod debug_log;
+mod demo;
 mod dependencies;
 mod destinations;
 mod disasters;
