@@ -89,7 +89,7 @@ fn a_backup_needs_its_share_and_retire_needs_room() {
 fn a_run_says_that_it_creates_a_directory() {
     let lines = r#"step "Fetch" on first(web) { download "{dir}/web.inv" to "new/dir/copy" }"#;
     let fixture = Fixture::with_lines("new-directory", lines);
-    let output = fixture.own("exec", &["--quiet"]);
+    let output = fixture.own("exec", &["--format", "jsonl"]);
     let text = output.stdout + &output.stderr;
     assert!(
         text.contains("creates the directory") && text.contains("new/dir"),

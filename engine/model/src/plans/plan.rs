@@ -79,8 +79,11 @@ pub struct Plan {
     /// Figures for the reviewer.
     #[serde(default, skip_serializing_if = "Forecast::is_empty")]
     pub forecast: Forecast,
-    /// Warnings for the reviewer.
+    /// What may change the reviewer's decision.
     pub warnings: Vec<String>,
+    /// What only explains the plan: nothing goes wrong if nobody reads it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<String>,
 }
 
 impl Plan {

@@ -97,7 +97,7 @@ impl PlanBuilder<'_> {
     ) -> PlanResult<()> {
         self.resolve_names(called, line)?;
         if let Some(why) = self.converged(&called.done_when)? {
-            self.warn(format!("`{}` has nothing to do: {why}", called.name));
+            self.explain(format!("`{}` has nothing to do: {why}", called.name));
             return Ok(());
         }
         self.refuse_retired_cluster(called, items)

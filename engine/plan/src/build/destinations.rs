@@ -30,7 +30,7 @@ impl PlanBuilder<'_> {
             return None;
         }
         match files.check_creatable(dest) {
-            Ok(Some(dir)) => self.warn(format!(
+            Ok(Some(dir)) => self.explain(format!(
                 "the run creates the directory {dir} on the control node"
             )),
             Ok(None) => {}

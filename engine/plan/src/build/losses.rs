@@ -34,12 +34,11 @@ fn add_stake(plan: &mut Plan, stake: Stake, view: &View, overrides: &BTreeMap<St
         })
         .cloned()
         .collect();
-    plan.warnings
-        .extend(compared_later(&later, overrides.contains_key(DISCARD_DATA)));
+    let discards = overrides.contains_key(DISCARD_DATA);
+    announce_unread_disks(plan, &later, discards);
     let is_open = |gap: &Gap| gap.needs_consent && !has_other_consent(gap, &stake, plan, view);
     let (open, settled): (Vec<_>, Vec<_>) = gaps.iter().cloned().partition(is_open);
     plan.warnings.extend(warnings(&settled, view));
-    let discards = overrides.contains_key(DISCARD_DATA);
     let mut losses = losses(plan, &stake, &gaps, view, discards);
     plan.losses.append(&mut losses);
     if stake.snapshot().is_some() {
@@ -53,19 +52,21 @@ fn add_stake(plan: &mut Plan, stake: Stake, view: &View, overrides: &BTreeMap<St
     }
 }
 
-fn compared_later(pods: &[HostName], discards: bool) -> Option<String> {
+fn announce_unread_disks(plan: &mut Plan, pods: &[HostName], discards: bool) {
     let disks = match pods {
-        [] => return None,
+        [] => return,
         [one] => format!("the disk of {one} is"),
         several => format!("the disks of {} are", join_names(several)),
     };
-    Some(if discards {
-        format!("{disks} discarded unread, because of `--override {DISCARD_DATA}`")
+    if discards {
+        plan.warnings.push(format!(
+            "{disks} discarded unread, because of `--override {DISCARD_DATA}`"
+        ));
     } else {
-        format!(
+        plan.details.push(format!(
             "{disks} only compared during the run, which refuses to lose more than this plan shows"
-        )
-    })
+        ));
+    }
 }
 
 fn record_consent(plan: &mut Plan, given_up: &GivenUp) {

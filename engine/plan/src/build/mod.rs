@@ -58,6 +58,7 @@ use runbook_model::plan::{self, Change, Place, Plan, PlanItem, PlanStep, Planned
 use runbook_model::step_role::WITHOUT_HOOKS;
 use runbook_model::view::View;
 
+use self::warnings::SizeRemark;
 use crate::error::{PlanError, PlanErrorKind, PlanResult, SpannedError};
 use crate::eval::{EvalScope, eval};
 use crate::limits::load_ms;
@@ -231,6 +232,7 @@ struct PlanBuilder<'a> {
     /// Unreachable hosts that a step can't skip.
     required_hosts: BTreeSet<HostName>,
     warnings: Vec<String>,
+    details: Vec<String>,
     items: Vec<PlanItem>,
     failure_steps: Vec<PlanStep>,
 }
@@ -297,6 +299,7 @@ impl<'a> PlanBuilder<'a> {
             awaited: BTreeSet::new(),
             required_hosts: BTreeSet::new(),
             warnings,
+            details: Vec::new(),
             items: Vec::new(),
             failure_steps: Vec::new(),
         })
@@ -321,6 +324,11 @@ impl<'a> PlanBuilder<'a> {
                 Err(_) if requires.iter().any(PlannedGuard::refuses) => Vec::new(),
                 planned => planned?,
             };
+        }
+        match warnings::size(self.observed, &self.prediction.view) {
+            Some(SizeRemark::Chosen(text)) => self.warn(text),
+            Some(SizeRemark::Unchanged(text)) => self.explain(text),
+            None => {}
         }
         let mut warnings = warnings::collect(
             self.prepared,
@@ -370,6 +378,7 @@ impl<'a> PlanBuilder<'a> {
             losses: Vec::new(),
             forecast: std::mem::take(&mut self.pacing.forecast),
             warnings,
+            details: std::mem::take(&mut self.details),
         })
     }
 
@@ -645,6 +654,15 @@ impl<'a> PlanBuilder<'a> {
         plan::shown_number(steps.chain(&self.failure_steps), number)
     }
 
+    /// For what only explains the plan. It is shown with `-v`.
+    fn explain(&mut self, text: String) {
+        if !text.is_empty() && !self.details.contains(&text) {
+            self.details.push(text);
+        }
+    }
+
+    /// For what may change the reviewer's decision. A harm that nobody has asked for is refused
+    /// instead, because `--yes` reads no warning.
     fn warn(&mut self, text: String) {
         if !text.is_empty() && !self.warnings.contains(&text) {
             self.warnings.push(text);

@@ -243,7 +243,7 @@ impl PlanBuilder<'_> {
             (None, None) => format!("its shell command may stop them; {IF_HARMLESS}"),
         };
         let number = self.shown_number(planned.number);
-        self.warn(format!(
+        self.explain(format!(
             "step {number} works on the members in turn, because {why}"
         ));
     }

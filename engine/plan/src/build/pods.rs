@@ -67,7 +67,7 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
     if pods.is_empty() {
         return;
     }
-    plan.warnings.push(format!(
+    plan.details.push(format!(
         "the run first starts a maintenance pod from {} for {}",
         images.into_iter().collect::<Vec<_>>().join(" or "),
         join_names(&pods)
@@ -75,11 +75,11 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
     let mut found = pods.iter().filter_map(|host| view.pod(host));
     let notes = "renews `member_id` and `member_removal.log` on the PVCs";
     if found.clone().any(|pod| pod.has_removal_hook) {
-        plan.warnings.push(format!(
+        plan.details.push(format!(
             "the run keeps the chart's `preStop` hook from removing members, and {notes}"
         ));
     } else if found.any(|pod| pod.is_scripted) {
-        plan.warnings
+        plan.details
             .push(format!("the run {notes}, if they have these files"));
     }
     plan.warnings.extend(own_recovery_warning(plan, view));

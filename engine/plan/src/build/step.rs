@@ -81,7 +81,7 @@ impl<'a> PlanBuilder<'a> {
             planned.skipped = Some(SkipReason::NotNeeded(why));
         } else if !left_out.is_empty() && planned.skipped.is_none() {
             let number = self.shown_number(planned.number);
-            self.warn(format!("step {number} leaves out hosts: {why}"));
+            self.explain(format!("step {number} leaves out hosts: {why}"));
         }
         Ok(planned)
     }
@@ -233,6 +233,7 @@ impl<'a> PlanBuilder<'a> {
         planned: &mut PlanStep,
     ) -> PlanResult<()> {
         let mut notes = StepNotes::default();
+        let mut details = StepNotes::default();
         let (mut unreachable, mut defragmented) = (Vec::new(), Vec::new());
         // The order matters for leaders: they must not hand over to a member whose turn comes
         // later.
@@ -273,6 +274,7 @@ impl<'a> PlanBuilder<'a> {
                     }
                 }
                 notes.add(host, work.notes);
+                details.add(host, work.details);
                 actions.extend(work.actions);
             }
             if let Some(facts) = before {
@@ -302,11 +304,13 @@ impl<'a> PlanBuilder<'a> {
         }
         self.unreachable.extend(unreachable);
         let notes = notes.texts(hosts);
+        let details = details.texts(hosts);
         if planned.work.is_empty() && step.ensures.is_empty() && all_reachable {
-            let why = Some(notes.join("; ")).filter(|why| !why.is_empty());
+            let why = Some([notes, details].concat().join("; ")).filter(|why| !why.is_empty());
             planned.skipped = why.map(SkipReason::NotNeeded);
         } else {
             notes.into_iter().for_each(|note| self.warn(note));
+            details.into_iter().for_each(|text| self.explain(text));
         }
         Ok(())
     }
@@ -468,6 +472,7 @@ impl<'a> PlanBuilder<'a> {
             actions,
             requires: work.requires,
             notes: work.notes,
+            details: work.details,
             only_lists_members: work.only_lists_members,
         })
     }
@@ -633,6 +638,7 @@ struct PlannedCall {
     actions: Vec<PlannedAction>,
     requires: Vec<Guard>,
     notes: Vec<String>,
+    details: Vec<String>,
     only_lists_members: bool,
 }
 

@@ -38,19 +38,6 @@ pub(super) fn collect(
             crate::error::quoted(file)
         )
     }));
-    out.extend(match (voter_count(view), voter_count(afterwards)) {
-        (now, Some(then)) if now.unwrap_or(view.specs.len()) != then => {
-            size_warning(then, "members afterwards")
-        }
-        // The inventory has both the hosts that leave and those that take their place.
-        (_, Some(then)) if changes_hosts(view, afterwards) => size_warning(then, "members"),
-        // The inventory may lack members.
-        (now, _) => {
-            let hosts = view.specs.keys();
-            let voters = hosts.filter(|host| !view.is_permanent_learner(host));
-            size_warning(voters.count().max(now.unwrap_or(0)), "members")
-        }
-    });
     out.extend(voting_learners(afterwards));
     let mut conditions = prepared.request.checked.done_when().iter();
     if conditions.any(|used| used.mentions(GuardName::CertsValid.as_str())) {
@@ -71,6 +58,32 @@ pub(super) fn collect(
     }
     out.extend(snapshot_warnings::of_run(prepared, view, afterwards));
     out
+}
+
+/// That the number of voters is even, or too large.
+pub(super) enum SizeRemark {
+    /// The run chooses the members.
+    Chosen(String),
+    /// The run has no say in it.
+    Unchanged(String),
+}
+
+pub(super) fn size(view: &View, afterwards: &View) -> Option<SizeRemark> {
+    match (voter_count(view), voter_count(afterwards)) {
+        (now, Some(then)) if now.unwrap_or(view.specs.len()) != then => {
+            poor_size(then, "members afterwards").map(SizeRemark::Chosen)
+        }
+        // The inventory has both the hosts that leave and those that take their place.
+        (_, Some(then)) if changes_hosts(view, afterwards) => {
+            poor_size(then, "members").map(SizeRemark::Chosen)
+        }
+        // The inventory may lack members.
+        (now, _) => {
+            let hosts = view.specs.keys();
+            let voters = hosts.filter(|host| !view.is_permanent_learner(host));
+            poor_size(voters.count().max(now.unwrap_or(0)), "members").map(SizeRemark::Unchanged)
+        }
+    }
 }
 
 /// etcd can't take a vote away, and every member of a new or restored cluster has one.
@@ -196,7 +209,7 @@ fn voter_count(view: &View) -> Option<usize> {
     Some(members.iter().filter(|m| !m.is_learner).count())
 }
 
-fn size_warning(members: usize, of: &str) -> Option<String> {
+fn poor_size(members: usize, of: &str) -> Option<String> {
     if members > MAX_VOTERS {
         return Some(format!(
             "{members} {of}: every write waits for {} of them; {MAX_VOTERS} are enough for any cluster",

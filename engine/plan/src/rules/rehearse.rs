@@ -121,6 +121,7 @@ pub fn rehearse(plan: &Plan, view: &View) -> Result<Plan, RehearseError> {
             .collect(),
         on_failure: OnFailure::Rollback, failure_steps: Vec::new(),
         warnings: builder.warnings(),
+        details: in_real_run(&plan.details),
         losses: Vec::new(),
         forecast: Forecast { backup: plan.forecast.backup.clone(), ..Forecast::default() },
         ..plan.clone()
@@ -241,8 +242,7 @@ impl RehearsalBuilder<'_> {
     }
 
     fn warnings(&self) -> Vec<String> {
-        let real = self.plan.warnings.iter();
-        let mut out: Vec<_> = real.map(|w| format!("in a real run: {w}")).collect();
+        let mut out = in_real_run(&self.plan.warnings);
         // The copies have settings of their own, so they may start where the members wouldn't.
         let refusals = self.plan.requires.iter().filter(|g| {
             g.refuses()
@@ -504,4 +504,9 @@ struct CopyRestore {
 fn quota(spec: &MemberSpec, snapshot: Option<&SnapshotFacts>) -> u64 {
     let wanted = spec.quota_bytes.unwrap_or(0).max(DEFAULT_QUOTA);
     wanted.max(snapshot.map_or(0, |s| s.size.saturating_mul(2)))
+}
+
+fn in_real_run(texts: &[String]) -> Vec<String> {
+    let texts = texts.iter();
+    texts.map(|text| format!("in a real run: {text}")).collect()
 }

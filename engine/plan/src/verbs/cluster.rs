@@ -533,7 +533,7 @@ pub(super) fn defragment(context: &VerbContext<'_>) -> PlanResult<Work> {
         _ => 0,
     };
     if context.view.is_permanent_learner(&spec.host) {
-        return Ok(Work::skipped(format!(
+        return Ok(Work::left_undone(format!(
             "`{}` is a learner, and isn't defragmented; `replace.etcdrb` gives it a fresh copy",
             spec.host
         )));

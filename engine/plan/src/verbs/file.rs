@@ -142,6 +142,7 @@ pub(super) fn replace_foreign_file(
         actions: may_replace(context, dest).then(keep).into_iter().collect(),
         requires: vec![Guard::ForeignFilesKept { files: vec![file] }],
         notes: Vec::new(),
+        details: Vec::new(),
         ..Work::default()
     }
 }

@@ -70,7 +70,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
                     members: vec![spec.host.clone()],
                     tools: vec!["etcd".to_owned()],
                 }],
-                notes: vec![
+                details: vec![
                     "nothing is installed: the inventory says that etcd is already there (etcd_install=present)"
                         .to_owned(),
                 ],
@@ -105,6 +105,8 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     if let Some((wanted, named)) = other
         && context.call.text("version")?.is_none()
     {
+        // This warning already says which version is installed.
+        work.details.clear();
         work.notes = vec![format!(
             "the inventory says etcd {named}, but {wanted} stays: use `upgrade.etcdrb` to change versions"
         )];

@@ -203,11 +203,16 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let is_atomic = restore.keys.len() <= ATOMIC_KEYS && size <= ATOMIC_BYTES;
     let mut notes = notes(&fates, is_atomic);
     notes.extend(undo_note(context, &restore, keys));
+    let mut details = Vec::new();
+    if fates.contains_key(&Fate::Extra) {
+        details.push("`-e extra=delete` deletes the keys that are new since".to_owned());
+    }
     let summary = format!("restore the keys under `{}` from {origin}", query.prefix);
     Ok(Work {
         actions: vec![draft(summary, &restore, change(&fates))],
         requires: source_guards(context, &query),
         notes,
+        details,
         ..Work::default()
     })
 }
@@ -243,7 +248,7 @@ pub(super) fn delete(context: &VerbContext<'_>) -> PlanResult<Work> {
         }
     };
     if keys.live.is_empty() {
-        return Ok(Work::skipped(nothing_to_delete(&query, &kept)));
+        return Ok(Work::left_undone(nothing_to_delete(&query, &kept)));
     }
     let fates = Choices {
         deletes: true,
@@ -486,10 +491,6 @@ fn notes(fates: &BTreeMap<Fate, Vec<&KeyName>>, is_atomic: bool) -> Vec<String> 
         (
             fates.contains_key(&Fate::Changed),
             "`-e changed=overwrite` also restores the keys that have changed since",
-        ),
-        (
-            fates.contains_key(&Fate::Extra),
-            "`-e extra=delete` deletes the keys that are new since",
         ),
         (
             fates.contains_key(&Fate::Leased),

@@ -347,8 +347,10 @@ pub(crate) struct Work {
     pub(crate) actions: Vec<ActionDraft>,
     /// Guards that the verb adds.
     pub(crate) requires: Vec<Guard>,
-    /// For the reviewer.
+    /// They become the plan's warnings.
     pub(crate) notes: Vec<String>,
+    /// They become the plan's details, which only `-v` shows.
+    pub(crate) details: Vec<String>,
     /// It only changes settings that a member with data ignores.
     pub(crate) only_lists_members: bool,
 }
@@ -367,6 +369,7 @@ impl Work {
         self.actions.extend(next.actions);
         self.requires.extend(next.requires);
         self.notes.extend(next.notes);
+        self.details.extend(next.details);
     }
 
     /// Leaves out the actions that are there already, such as the directory of several uploads.
@@ -376,8 +379,16 @@ impl Work {
         self.append(next);
     }
 
-    /// Nothing to do on this host; `why` is shown to the reviewer.
+    /// Nothing needs to be done on this host.
     pub(crate) fn skipped(why: String) -> Self {
+        Self {
+            details: vec![why],
+            ..Self::default()
+        }
+    }
+
+    /// Nothing can be done on this host, although the reviewer may expect it.
+    pub(crate) fn left_undone(why: String) -> Self {
         Self {
             notes: vec![why],
             ..Self::default()

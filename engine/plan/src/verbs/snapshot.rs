@@ -168,7 +168,7 @@ fn require_one_cluster(context: &VerbContext<'_>, work: &mut Work) {
     for host in context.observed.cluster.default_instances() {
         if host != context.call.host {
             cluster.members.remove(host);
-            work.notes.push(format!(
+            work.details.push(format!(
                 "{host} runs an empty etcd of its own, which isn't backed up"
             ));
         }

@@ -46,7 +46,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         );
     }
     if !installation.settings.is_ours() {
-        return Ok(Work::skipped(
+        return Ok(Work::left_undone(
             "another tool installed etcd, so its files stay".to_owned(),
         ));
     }

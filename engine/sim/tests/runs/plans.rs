@@ -136,6 +136,7 @@ pub fn plan(specs: &BTreeMap<HostName, MemberSpec>, items: Vec<PlanItem>) -> Pla
         then: Vec::new(),
         programs_run: Vec::new(),
         warnings: vec![],
+        details: vec![],
     }
 }
 

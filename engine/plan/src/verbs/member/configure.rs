@@ -66,7 +66,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         state => (state, false),
     };
     if converts && let Err(why) = runtime::is_convertible(&context.installation(spec)) {
-        return Ok(Work::skipped(format!("nothing is converted: {why}")));
+        return Ok(Work::left_undone(format!("nothing is converted: {why}")));
     }
     if spec.is_learner && state == "new" {
         return crate::verbs::refuse(

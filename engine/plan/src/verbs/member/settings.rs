@@ -143,7 +143,7 @@ fn change_theirs(context: &VerbContext<'_>, spec: &MemberSpec, edits: Edits) -> 
         flag == "feature-gates" || edits.iter().all(|(edited, _)| edited != flag)
     }));
     let (mut changed, mut installer) = (BTreeMap::new(), None);
-    let mut notes = Vec::new();
+    let mut details = Vec::new();
     for (flag, value) in old.chain(edits).chain(new) {
         if next.settings.get(&flag) == value.as_deref() {
             continue;
@@ -161,7 +161,7 @@ fn change_theirs(context: &VerbContext<'_>, spec: &MemberSpec, edits: Edits) -> 
             && is_for_first_start
             && !has_no_data(context, spec)
         {
-            notes.push(format!(
+            details.push(format!(
                 "`{flag}` stays as it is, which a member with data ignores: {why}"
             ));
             continue;
@@ -173,7 +173,7 @@ fn change_theirs(context: &VerbContext<'_>, spec: &MemberSpec, edits: Edits) -> 
         }
     }
     let mut work = edit(context, spec, changed.into_values().collect())?;
-    work.notes.append(&mut notes);
+    work.details.append(&mut details);
     let installer = installer.filter(|_| !work.actions.is_empty());
     work.notes
         .extend(installer.map(|tool| tool.advice().to_owned()));
@@ -203,7 +203,7 @@ pub(in crate::verbs) fn edit(
     if let Some(stop) = runtime::stop_before_edit(context, spec) {
         if !context.restarts {
             let manifest = runtime::watched_file(&context.installation(spec)).unwrap_or_default();
-            return Ok(Work::skipped(format!(
+            return Ok(Work::left_undone(format!(
                 "{manifest} isn't changed: the kubelet would restart etcd at once"
             )));
         }

@@ -149,7 +149,7 @@ fn pull(context: &VerbContext<'_>, image: String) -> Work {
         .iter()
         .any(|name| context.facts.has_program(name))
     {
-        return Work::skipped(
+        return Work::left_undone(
             "the host has neither `crictl` nor `ctr`: the kubelet pulls the image, and the member is down until it has".to_owned(),
         );
     }

@@ -36,6 +36,9 @@ pub fn outline(plan: &Plan, only: Option<&str>) -> String {
     for warning in &plan.warnings {
         let _ = writeln!(out, "warning: {warning}");
     }
+    for detail in &plan.details {
+        let _ = writeln!(out, "detail: {detail}");
+    }
     for g in &plan.requires {
         guard(&mut out, "", "require", g);
     }

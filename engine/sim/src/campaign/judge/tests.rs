@@ -70,6 +70,7 @@ fn start() -> Start {
             then: Vec::new(),
             programs_run: Vec::new(),
             warnings: Vec::new(),
+            details: Vec::new(),
         }),
     }
 }
