@@ -37,7 +37,7 @@ fn facts_and_outputs_choose_hosts_paths_and_text() {
         .assert_stderr(8, &["role", "idle"]);
     sandbox.write("h2.role", b"spare\n");
     sandbox
-        .runbook(&["exec", "a.plan"])
+        .runbook(&["exec", "a.plan", "-v"])
         .assert_stderr(0, &expected);
     assert_eq!(
         fixture.text_of("80.h1"),

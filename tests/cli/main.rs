@@ -57,6 +57,7 @@ mod options;
 mod other_repositories;
 mod overtaken;
 mod pinned_etcd;
+mod plan_details;
 mod pods;
 #[path = "../support/ports.rs"]
 mod ports;

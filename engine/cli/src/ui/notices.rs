@@ -5,7 +5,7 @@ use runbook_operations::context::Notice;
 use runbook_operations::inputs::plan_file::timestamp;
 use runbook_plan::{Drift, DriftLocation};
 use runbook_report::diagnostic::render;
-use runbook_report::plan::{human, preamble, refused};
+use runbook_report::plan::{details, human, preamble, refused};
 use runbook_report::style::Style;
 use runbook_report::text::{escape, escape_lines, wrap};
 
@@ -36,7 +36,10 @@ pub fn describe(notice: Notice<'_>, view: ViewOptions, style: Style) -> String {
         Notice::Starting { plan, .. } if view.format == ProgressFormat::Human => {
             human(plan, style, view.detail()) + "\n"
         }
-        Notice::Starting { plan, view } => preamble(plan, view, style),
+        Notice::Starting {
+            plan,
+            view: observed,
+        } => details(plan, style, view.detail()) + &preamble(plan, observed, style),
         Notice::Planned(plan) => human(plan, style, view.detail()),
         Notice::PlanDrift { made_s, drift } => format!(
             "{} since the plan was made at {}:\n{}\n",

@@ -354,6 +354,7 @@ fn plan_lines(plan: &Plan) -> Vec<String> {
         return lines;
     }
     lines.extend(plan.warnings.iter().map(|text| format!("warning: {text}")));
+    lines.extend(plan.details.iter().map(|text| format!("detail: {text}")));
     for item in &plan.items {
         match item {
             PlanItem::Step(step) => lines.extend(step_lines(step)),

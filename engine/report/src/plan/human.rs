@@ -179,7 +179,7 @@ fn header(plan: &Plan, style: Style, detail: Detail) -> String {
         out += &format!("  planning ran this on {hosts}:\n");
         out += &indent(&escape_lines(&program), "    | ");
     }
-    out + &warnings(plan, style, detail)
+    out + &details(plan, style, detail) + &warnings(plan, style, detail)
 }
 
 /// The first lines of an offline plan.
@@ -214,6 +214,18 @@ pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
 /// Only the warnings and the four lines.
 pub fn brief(plan: &Plan, style: Style) -> String {
     warnings(plan, style, Detail::default()) + &Impact::of_plan(plan).text(style)
+}
+
+/// What only explains the plan. It's empty without `-v`.
+pub fn details(plan: &Plan, style: Style, detail: Detail) -> String {
+    if !detail.verbose {
+        return String::new();
+    }
+    let line = |text: &String| {
+        let text = format!("  {} {}", style.dim("note:"), escape(text));
+        wrap(&text, style.width, "        ") + "\n"
+    };
+    plan.details.iter().map(line).collect()
 }
 
 fn warnings(plan: &Plan, style: Style, detail: Detail) -> String {

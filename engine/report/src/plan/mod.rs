@@ -13,7 +13,7 @@ mod summary;
 pub(crate) use self::settings::changed_settings;
 pub use action_lines::describe_undo;
 pub(crate) use action_lines::{ActionLine, action_lines, with_host_placeholder};
-pub use human::{brief, human, preamble, refused, remaining_steps};
+pub use human::{brief, details, human, preamble, refused, remaining_steps};
 pub(crate) use human::{describe_on_failure, describe_order};
 pub(crate) use idle::{NOTHING_TO_CHANGE, describe_idle, fold_idle, shown_numbers};
 pub(crate) use programs::{without_known_script, without_repeated_script};

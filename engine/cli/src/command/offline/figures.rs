@@ -96,7 +96,7 @@ fn forget_keys(planned: &mut PlannedAction) {
 
 /// Only text for people `may_have_ids`. A checksum elsewhere is real, such as that of the runbook.
 fn blur(own: &mut Json, other: &Json, may_have_ids: bool) {
-    const FOR_PEOPLE: [&str; 5] = ["summary", "found", "observed", "why", "warnings"];
+    const FOR_PEOPLE: [&str; 6] = ["summary", "found", "observed", "why", "warnings", "details"];
     match own {
         Json::String(text) => *text = blur_words(text, other.as_str(), may_have_ids),
         Json::Array(items) => {
