@@ -600,7 +600,7 @@ const EXIT_CODES: &[Entry] = &[
     ),
     (
         "10",
-        "Bad input: a runbook, inventory, parameter, snapshot or backup. Nothing was changed. `keys`, `snapshot salvage`: the result may be incomplete. `simulate`: a rule was broken. `fmt --check`: a file isn't formatted.",
+        "Bad input: a runbook, inventory, parameter, snapshot or backup. Nothing was changed. `keys`, `backups get`, `snapshot salvage`: the result may be incomplete. `simulate`: a rule was broken. `fmt --check`: a file isn't formatted.",
     ),
     (
         "11",

@@ -358,11 +358,16 @@ fn get(args: &GetArgs, context: &Context) -> CommandResult {
         eprintln!("{id} is skipped: {}", escape(why));
     }
     let token = PathBuf::from(format!("{}.token", args.out.display()));
-    // The snapshot may be useful without the token.
+    // The snapshot may be useful without its secrets, but a script has to learn that they're missing.
+    let mut code = exit::OK;
+    let mut report = |error: &dyn std::error::Error| {
+        eprintln!("error: {}", escape(&error.to_string()));
+        code = exit::BAD_INPUT;
+    };
     match backup.save_token(&token, backups.keys()) {
         Ok(true) => eprintln!("wrote the server's token to {}", token.display()),
         Ok(false) => {}
-        Err(error) => eprintln!("warning: {}", escape(&error.to_string())),
+        Err(error) => report(&error),
     }
     let keys_dir = format!("{}.keys", args.out.display());
     match backup.save_kubernetes_keys(keys_dir.as_ref(), backups.keys()) {
@@ -371,14 +376,15 @@ fn get(args: &GetArgs, context: &Context) -> CommandResult {
                 eprintln!("wrote private keys to {keys_dir}: {}", escape(&advice));
             }
         }
-        Err(error) => eprintln!("warning: {}", escape(&error.to_string())),
+        Err(error) => report(&error),
     }
     if let Some(revision) = args.revision {
-        return super::backup_cut::write(&backup, backups.keys(), revision, &args.out);
+        let written = super::backup_cut::write(&backup, backups.keys(), revision, &args.out)?;
+        return Ok(code.max(written));
     }
     backup.save_as(&args.out, backups.keys())?;
     eprintln!("wrote {} to {}", backup.id, args.out.display());
-    Ok(exit::OK)
+    Ok(code)
 }
 
 fn verify(args: &VerifyArgs, context: &Context) -> CommandResult {
