@@ -17,6 +17,7 @@ mod conditions;
 mod cron_jobs;
 mod data;
 mod debug_log;
+mod demo;
 mod dependencies;
 mod destinations;
 mod disasters;
@@ -56,6 +57,7 @@ mod options;
 mod other_repositories;
 mod overtaken;
 mod pinned_etcd;
+mod plan_details;
 mod pods;
 #[path = "../support/ports.rs"]
 mod ports;

@@ -196,8 +196,10 @@ impl PlanBuilder<'_> {
         if is_too_many {
             self.take_turns(planned, exposure, spare > 0 && !is_allowed);
         }
+        // One or two members have none to spare, so the guard could only refuse. With the override,
+        // it records that the run may end without quorum.
         if let Some(stop) = &exposure.stop
-            && fault_tolerance(quorum.voters) > 0
+            && (fault_tolerance(quorum.voters) > 0 || is_allowed)
         {
             self.require_spare_member(planned, exposure, stop);
         } else if spare == 0 && exposure.has_program && quorum.healthy == quorum.voters {
@@ -241,7 +243,7 @@ impl PlanBuilder<'_> {
             (None, None) => format!("its shell command may stop them; {IF_HARMLESS}"),
         };
         let number = self.shown_number(planned.number);
-        self.warn(format!(
+        self.explain(format!(
             "step {number} works on the members in turn, because {why}"
         ));
     }
