@@ -103,7 +103,7 @@ impl Doubt {
                 format!("bring {hosts} back if you can (recommended); that loses nothing")
             }
             Self::NotInInventory(members) => {
-                format!("add the host of {members} to the inventory (recommended), and try again")
+                format!("add {members} to the inventory (recommended), and try again")
             }
             Self::MayHaveLeft(_) | Self::MayStillServe(_) => return self.whole_task().into(),
         };
@@ -144,9 +144,10 @@ impl Doubt {
     pub fn condition(&self) -> String {
         match self {
             Self::UnknownCause => "only if you can't find the cause".to_owned(),
-            Self::MayComeBack(hosts) => format!("only if {hosts} will never come back"),
+            Self::MayComeBack(hosts) | Self::NotInInventory(hosts) => {
+                format!("only if {hosts} will never come back")
+            }
             Self::MayHaveLeft(hosts) => format!("if {hosts} should be in the cluster"),
-            Self::NotInInventory(members) => format!("only if {members} is gone for good"),
             Self::MayStillServe(members) => {
                 format!("only after you have stopped {members} for good")
             }
@@ -165,7 +166,7 @@ impl Doubt {
             ),
             Self::MayHaveLeft(hosts) => format!("If {hosts} should be in the cluster, choose:"),
             Self::NotInInventory(members) => format!(
-                "The inventory lacks {members}. If it still exists, stop here, and add its host (recommended). If not, choose:"
+                "The inventory lacks {members}. Stop here, and add every host that still exists (recommended). If none does, choose:"
             ),
             Self::MayStillServe(members) => format!(
                 "The inventory lacks {members}, which still listen and are a quorum. Stop here, and add their hosts (recommended). Otherwise, stop etcd there for good, and choose:"

@@ -167,6 +167,14 @@ fn shown_cause(cause: SilentCause, host: &HostName, view: &View) -> SilentCause 
             SilentCause::HostUnreachable
         }
         Some(Err(_)) if cause == SilentCause::NoCertificate => SilentCause::NotAsked,
+        // Without the member's container, it is unknown whether it uses TLS at all.
+        Some(Ok(facts))
+            if cause == SilentCause::NoCertificate
+                && facts.container.is_none()
+                && facts.container_doubt().is_some() =>
+        {
+            SilentCause::NotAsked
+        }
         _ => cause,
     }
 }

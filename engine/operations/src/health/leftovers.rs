@@ -163,9 +163,11 @@ async fn list_files(examination: &Examination, context: &Context) -> BTreeSet<Pl
     for (facts, host) in probes.join_all().await {
         let end = facts.ok().and_then(|mut facts| facts.programs.pop());
         let Some((_, ProgramEnd::Succeeded { output })) = end else {
-            context.warn(format!(
-                "`{host}` couldn't be searched for leftover snapshots"
-            ));
+            if context.is_verbose() {
+                context.warn(format!(
+                    "`{host}` couldn't be searched for leftover snapshots"
+                ));
+            }
             continue;
         };
         // Local members see each other's uploads.

@@ -381,3 +381,18 @@ fn runbook_table(started: &BTreeMap<&str, Readiness>) -> String {
     }
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{Readiness, runbook_table};
+
+    #[test]
+    fn a_runbook_that_needs_a_parameter_is_not_listed_as_refused() {
+        let needs = Readiness::NeedsParameters(vec!["to".to_owned()]);
+        let text = runbook_table(&[("backup", Readiness::Now), ("move-data", needs)].into());
+        assert!(
+            text.ends_with("a parameter:\n  move-data (`to`)\n"),
+            "{text}"
+        );
+    }
+}

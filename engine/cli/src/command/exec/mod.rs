@@ -25,6 +25,7 @@ use runbook_plan::PlanFile;
 use runbook_report::review::Footer;
 
 use super::offline::{self, OfflineArgs};
+use super::plan::FailurePage;
 use super::refusal::Refusals;
 use super::{CommandResult, check};
 use crate::args::stateful_set::StatefulSetArgs;
@@ -115,6 +116,13 @@ impl ExecArgs {
         }
     }
 
+    fn failure_page<'a>(&self, request: &'a RunbookRequest) -> FailurePage<'a> {
+        FailurePage {
+            runbook: &request.runbook,
+            format: self.plan_format(),
+        }
+    }
+
     fn start_options(&self) -> StartOptions<'_> {
         StartOptions {
             questions: Questions {
@@ -181,7 +189,9 @@ pub fn run(args: &ExecArgs, context: &Context) -> CommandResult {
     }
 
     let refusals = Refusals {
-        request: &with_all_members(&request, context)?,
+        request: &args
+            .failure_page(&request)
+            .unless_ok(with_all_members(&request, context))?,
         command: args.command(),
         context,
     };
@@ -215,8 +225,12 @@ fn dry_run(args: &ExecArgs, refusals: &Refusals<'_>) -> CommandResult {
     let Refusals {
         request, context, ..
     } = refusals;
-    let inputs = Inputs::read(request, true, context)?;
-    let planned = plan_request(request, &inputs, Purpose::Review, context)?;
+    let page = args.failure_page(request);
+    let inputs = page.unless_ok(Inputs::read(request, true, context))?;
+    let planned = page.unless_ok(plan_request(request, &inputs, Purpose::Review, context))?;
+    if args.plan_format() != PlanFormat::Json {
+        page.unless_ok(planned.check_reached())?;
+    }
     let footer = Footer {
         origin: planned.origin(None, context),
         ..footer(request, &planned.plan, context)
@@ -225,7 +239,6 @@ fn dry_run(args: &ExecArgs, refusals: &Refusals<'_>) -> CommandResult {
         return show_dry_run(args, &planned, &footer, context);
     }
     let code = if refusals.replaces(&planned.plan) {
-        planned.check_reached()?;
         dry_run_result(&planned, args.start_at_step.as_deref(), context)?
     } else {
         show_dry_run(args, &planned, &footer, context)?
