@@ -47,7 +47,10 @@ fn surround_what_repair_does_and_cannot_keep_a_cluster_down() {
 
     cluster.kill(1);
     sandbox.write("site.etcdrb", b"procedure");
-    run(&["repair"]).assert_stderr(3, &["without-hooks"]);
+    let output = run(&["repair"]);
+    output.assert_stderr(3, &["needs an override"]);
+    let screen = output.stdout;
+    assert!(screen.contains("--override without-hooks"), "{screen}");
     sandbox.write(
         "site.etcdrb",
         hooks.replace("echo begin", "false").as_bytes(),

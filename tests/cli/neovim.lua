@@ -69,7 +69,7 @@ local function session()
   expect("service etcd restarted", text)
 
   vim.cmd("write")
-  for command, output in pairs({ check = "own.etcdrb: good", test = "2 tests passed", plan = "no member on these hosts" }) do
+  for command, output in pairs({ check = "own.etcdrb: good", test = "2 tests passed", plan = "refused by cluster-healthy" }) do
     go_to("^runbook")
     code_action("runbook " .. command)
     expect(output, everything_shown)

@@ -86,7 +86,7 @@ fn refuses_invalid_changes() {
     let up = |inventory: &str, messages: &[&str]| {
         cluster.assert_refuses(3, &["exec", "scale-up", "-i", inventory, "--yes"], messages);
     };
-    up("4.inv", &["data-dir-empty(newcomers)", "on `etcd4` holds"]);
+    up("4.inv", &["refused by data-dir-empty", "on `etcd4` holds"]);
     fs::remove_dir_all(cluster.sandbox.path().join("e4/data")).unwrap();
 
     // `new` must name hosts of the group that aren't members yet.

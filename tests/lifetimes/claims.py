@@ -20,8 +20,8 @@ from .transcript import Violation
 HEALTHY = re.compile(r"^Writes work \(([1-9]) of \1 members healthy|^cluster now: \S+ ([1-9])/\2 healthy")
 HEALTH = re.compile(r"^(?:Writes |Whether writes |cluster now:).*", re.MULTILINE)
 USED_BACKUP = re.compile(r"using \S+/([^/\s]+)/snapshot\.db\.zst")
-# `repair` has no such line. It names the backup in its advice.
-ADVISED_BACKUP = re.compile(r"it restores the backup ([^\s;]+);(?:(?!it restores |\nDoes ).)*\nDoes +restores ", re.DOTALL)
+# `repair` has no such line. It names the backup above its plan.
+ADVISED_BACKUP = re.compile(r"^repair restores the backup ([^\s;]+);", re.MULTILINE)
 
 
 @dataclass

@@ -22,6 +22,9 @@ const UNIT_FAILURES: [&str; 7] = [
     "condition check",
     "Condition check",
 ];
+/// The processor raises these, so nobody has sent them. A corrupt database causes SIGBUS and SIGSEGV, too,
+/// but Go then prints a panic, and exits by itself.
+const CRASH_SIGNALS: [&str; 3] = ["/ILL", "/SEGV", "/BUS"];
 const BACKOFF: &str = "CrashLoopBackOff";
 
 /// Whether the member's last starts have failed, whatever etcd has printed.
@@ -258,7 +261,11 @@ impl<'a> Supervisors<'a> {
         let (summary, task) = match signal {
             Some(how) => (
                 format!("can't run: it is killed at each start ({how})"),
-                "find what sends the signal: a limit on memory, a watchdog, or a script",
+                if CRASH_SIGNALS.iter().any(|signal| how.contains(signal)) {
+                    "install etcd's binary again: it crashes, so it may be corrupt, or built for another processor"
+                } else {
+                    "find what sends the signal: a limit on memory, a watchdog, or a script"
+                },
             ),
             None if recent_signals(&self.facts.log, now) > 0 => (
                 "it is told to stop after each start, and the kubelet waits to start it again"

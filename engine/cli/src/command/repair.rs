@@ -10,7 +10,7 @@ use runbook_operations::health::advice::{Allowed, advise};
 use runbook_operations::health::examination::Examination;
 use runbook_operations::health::kubernetes;
 use runbook_operations::plan::real_hosts::PlannedRun;
-use runbook_operations::run::repair::Repair;
+use runbook_operations::run::repair::{NextRun, Repair};
 use runbook_report::diagnostic::render;
 use runbook_report::plan::{PlanDocument, brief, human};
 use runbook_report::screen::{Diagnosed, Screen, result_text};
@@ -98,6 +98,21 @@ impl RepairArgs {
         self.cluster.connection.verbose > 0
     }
 
+    /// The run that is about to start.
+    fn describe(&self, next: &NextRun) -> String {
+        let (plan, style) = (&next.planned.plan, stdout_style());
+        let mut text = "\n".to_owned();
+        if let Some(source) = next.source() {
+            text += &wrap(&escape(&format!("repair {source}")), style.width, "  ");
+            text.push('\n');
+        }
+        if self.is_verbose() {
+            text + &human(plan, style, self.view().detail())
+        } else {
+            text + &brief(plan, style)
+        }
+    }
+
     /// Says why the repair stops, and then what to do next.
     fn stop(&self, failure: &Failure, screen: &Screen) -> CommandResult {
         for report in &failure.reports {
@@ -144,7 +159,6 @@ fn repeat(
     report: &mut Value,
     context: &Context,
 ) -> CommandResult {
-    let style = stdout_style();
     let can_ask = can_ask() && !args.yes && !args.dry_run;
     loop {
         let examination = if args.dry_run {
@@ -191,12 +205,7 @@ fn repeat(
             }
         };
         let plan = &next.planned.plan;
-        let shown = if args.is_verbose() {
-            human(plan, style, args.view().detail())
-        } else {
-            brief(plan, style)
-        };
-        args.say(&format!("\n{shown}"))?;
+        args.say(&args.describe(&next))?;
         if args.dry_run {
             report["plan"] = json!(PlanDocument::of(plan));
             keep_only_command(screen.steps_mut(), &advice);

@@ -158,14 +158,17 @@ fn screen(examination: &Examination, context: &Context) -> Result<Screen, Failur
     screen.add_side_notes(view, findings);
 
     if let Some(status) = backups
-        && let problems @ [_, ..] = &backup_problems(status, view.now)[..]
+        && let [others @ .., last] = &backup_problems(status, view.now)[..]
     {
         let mut help = Vec::new();
         if findings.is_empty() && status.unreadable.is_none() {
             let command = EXEC.on(cluster.flags(context)).operand("backup.etcdrb");
             help.push(format!("`{command}` takes one"));
         }
-        screen.warn(problems.join("; "), help);
+        for problem in others {
+            screen.warn(problem, Vec::new());
+        }
+        screen.warn(last, help);
     }
     // In an outage, such a snapshot may be all that is left.
     if context.is_verbose() || Health::new(view, findings) == Health::Works {

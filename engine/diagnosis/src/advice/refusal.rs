@@ -19,7 +19,7 @@ const ASKS_FIRST: &str = "shows what a repair would lose, and lets you decide";
 
 /// What a command would do now.
 pub enum Outcome {
-    /// It would run, and lose this, as the plan's line `Loses` says.
+    /// It would run, at this cost, such as "loses nothing".
     Runs(String),
     DoesNothing,
     Refused(Vec<Obstacle>),
@@ -125,8 +125,8 @@ fn add_job(obstacles: &[Obstacle], trials: &mut impl Trials, steps: &mut NextSte
     for offer in obstacles.iter().flat_map(|obstacle| &obstacle.offers) {
         let Offer::Job(job) = offer else { continue };
         let why = match trials.plan_job(job) {
-            (command, Outcome::Runs(loses)) => {
-                steps.next = Some(Suggestion::new(command, format!("loses {loses}")));
+            (command, Outcome::Runs(cost)) => {
+                steps.next = Some(Suggestion::new(command, cost));
                 return;
             }
             (_, Outcome::DoesNothing) => "it would do nothing".to_owned(),
@@ -213,7 +213,7 @@ fn add_concessions(obstacles: &[Obstacle], trials: &mut impl Trials, steps: &mut
                 remaining = obstacles;
                 continue;
             }
-            Outcome::Runs(loses) => format!("loses {loses}"),
+            Outcome::Runs(cost) => cost,
             Outcome::DoesNothing => "does nothing".to_owned(),
         };
         let command = (trials.request())

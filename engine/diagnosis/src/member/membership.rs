@@ -6,6 +6,7 @@ use runbook_model::restored_alone::{RestoredAlone, is_scattered, restored_alone}
 use runbook_model::sight::{Blindness, Sight};
 
 use super::Member;
+use crate::last_error::LastError;
 use crate::{Cause, Finding};
 
 impl Member<'_> {
@@ -81,7 +82,7 @@ impl Member<'_> {
 
     /// A start that fails to join leaves an empty database, and no WAL.
     fn has_never_joined(&self) -> bool {
-        self.damage()
-            .is_some_and(|damage| damage.cause == Cause::NoData)
+        let has_no_wal = (self.damage()).is_some_and(|damage| damage.cause == Cause::NoData);
+        has_no_wal && LastError::from_log(self.spec, self.view).is_some()
     }
 }

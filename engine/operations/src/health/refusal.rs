@@ -3,7 +3,7 @@
 use runbook_diagnosis::advice::{Diagnosis, Outcome, Trials, WayForward, after_refusal};
 use runbook_model::advice::Job;
 use runbook_model::advice::command::{Command, EXEC, REPAIR};
-use runbook_report::impact::Impact;
+use runbook_report::screen;
 
 pub use runbook_diagnosis::advice::Obstacle;
 
@@ -70,7 +70,7 @@ impl RealTrials<'_> {
         {
             Ok(planned) if planned.plan.converged.is_some() => Outcome::DoesNothing,
             Ok(planned) => match planned.obstacles() {
-                none if none.is_empty() => Outcome::Runs(Impact::of_plan(&planned.plan).loses.text),
+                none if none.is_empty() => Outcome::Runs(screen::cost(&planned.plan)),
                 obstacles => Outcome::Refused(obstacles),
             },
             Err(failure) => Outcome::Refused(obstacles::from_failure(failure)),

@@ -37,6 +37,15 @@ pub struct NextRun {
     state: State,
 }
 
+impl NextRun {
+    /// For a rebuild: exactly which data it uses. The summary of its plan only names the host or the
+    /// backup's time.
+    pub fn source(&self) -> Option<&str> {
+        let Remedy { job, effect, .. } = &self.remedy;
+        job.is_rebuild().then_some(effect)
+    }
+}
+
 /// A run that a repair has started.
 #[derive(Serialize)]
 pub struct RepairRun {

@@ -104,8 +104,9 @@ fn last_step(tracker: &Tracker, plan: &Plan) -> Option<String> {
 }
 
 fn add_notes(screen: &mut Screen, tracker: &Tracker, plan: &Plan, end: &RunEnd) {
+    // A repair examines the cluster by itself, unless it is interrupted.
     if let Some((quorum, health)) = tracker.current_quorum().zip(tracker.health())
-        && !tracker.is_brief
+        && (!tracker.is_brief || !matches!(end, RunEnd::Done { .. }))
     {
         let is_fine = quorum.holds() || creates_cluster(plan);
         let tone = if is_fine { Tone::Plain } else { Tone::Bad };

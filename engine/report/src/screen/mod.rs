@@ -18,9 +18,12 @@ mod refusal;
 mod state;
 
 use runbook_model::advice::{NextSteps, Suggestion};
+use runbook_model::guard::{Guard, Harm};
+use runbook_model::plan::Plan;
 
 pub use self::cluster::Diagnosed;
 pub use self::state::result_text;
+use crate::impact::Impact;
 use crate::review::Tone;
 use crate::style::Style;
 use crate::text::{escape, escape_lines, indent, paragraph};
@@ -197,6 +200,35 @@ fn command_lines(label: &str, suggestion: &Suggestion, style: Style) -> Vec<Stri
     let cost = suggestion.effect.iter().flat_map(|effect| effect.lines());
     let cost = cost.map(|line| paragraph("  ", line, style));
     std::iter::once(command).chain(cost).collect()
+}
+
+/// What a command costs that runs this plan.
+pub fn cost(plan: &Plan) -> String {
+    let impact = Impact::of_plan(plan);
+    let loss = losing(&impact.loses.text);
+    let starts_empty = plan.requires.iter().any(|planned| {
+        matches!(
+            planned.guard,
+            Guard::Harmless {
+                harm: Harm::EmptyCluster { .. }
+            }
+        )
+    });
+    if starts_empty {
+        "starts a cluster without any of the old keys".to_owned()
+    } else if impact.down.tone == Tone::Bad && plan.quorum_before.holds() {
+        format!("takes the cluster down, and {loss}")
+    } else {
+        loss
+    }
+}
+
+/// A plan's line `Loses`, as the predicate of a sentence.
+pub(crate) fn losing(loses: &str) -> String {
+    match loses.strip_prefix("possibly ") {
+        Some(what) => format!("may lose {what}"),
+        None => format!("loses {loses}"),
+    }
 }
 
 /// The commands of the `then run` lines that a command hasn't carried out.

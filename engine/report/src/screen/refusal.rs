@@ -3,8 +3,8 @@
 //! A stopped member makes many guards refuse. It is one cause all the same, so if a diagnosis has found
 //! a fault, the guards that only ask for its repair are named in the first line, and nowhere else.
 
-use runbook_diagnosis::Finding;
 use runbook_diagnosis::advice::{GuardRole, Obstacle, RefusingGuard, WayForward};
+use runbook_diagnosis::{Cause, Finding};
 use runbook_model::guard::hints;
 
 use super::state::State;
@@ -27,12 +27,16 @@ impl Screen {
         }
         screen.steps = way.steps.clone();
 
-        // A diagnosis only takes the place of a guard's words if it leads somewhere.
-        let findings = match &way.faults {
-            Some((findings, _)) if way.steps.has_way() && !is_verbose => &findings[..],
-            Some(_) | None => &[],
-        };
-        screen.add_guards(&guards, findings);
+        // A finding only takes the place of a guard's words if it is a fault, and leads somewhere. A
+        // host that has yet to join is no fault.
+        let mut faults = Vec::new();
+        if let Some((findings, _)) = &way.faults
+            && way.steps.has_way()
+            && !is_verbose
+        {
+            faults.extend(findings.iter().filter(|one| one.cause != Cause::NotAMember));
+        }
+        screen.add_guards(&guards, &faults);
         if let Some((findings, view)) = &way.faults {
             let state = State::new(view, findings);
             screen.add_cause(Entry {
@@ -44,7 +48,7 @@ impl Screen {
         screen
     }
 
-    fn add_guards(&mut self, guards: &[&RefusingGuard], findings: &[Finding]) {
+    fn add_guards(&mut self, guards: &[&RefusingGuard], findings: &[&Finding]) {
         let has_finding = |host| findings.iter().any(|one| one.host.as_ref() == Some(host));
         let mut said: Vec<&str> = Vec::new();
         for guard in guards {

@@ -10,6 +10,7 @@ use serde::{Serialize, Serializer};
 
 use super::found::{self, FoundCopy};
 use super::key_outcome::{KeyOutcome, sort_by_loss};
+use crate::screen::losing;
 use crate::style::Style;
 use crate::text::{escape, paragraph};
 
@@ -138,14 +139,14 @@ impl Choice {
             Job::Restore { ref without, .. } if without.is_empty() => self.action(),
             _ => &self.remedy.effect,
         };
-        let loses = self.keys.loses();
+        let loses = losing(self.keys.loses());
         let mut text = doubt.map_or_else(String::new, |doubt| doubt.condition() + ": ");
         text += &if has_rivals {
-            format!("{effect}\nkeeps {}; loses {loses}", self.keys.keeps())
-        } else if loses == "nothing" && !effect.contains([',', ';']) {
+            format!("{effect}\nkeeps {}; {loses}", self.keys.keeps())
+        } else if self.keys.loses() == "nothing" && !effect.contains([',', ';']) {
             format!("{effect}, and loses nothing")
         } else {
-            format!("{effect}; loses {loses}")
+            format!("{effect}; {loses}")
         };
 
         let has_condition = matches!(

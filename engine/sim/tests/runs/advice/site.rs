@@ -22,8 +22,7 @@ use runbook_model::plan::{EMBEDDED, Plan};
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::{Needs, View};
 use runbook_plan::{PlanError, PlannedCluster};
-use runbook_report::impact::Impact;
-use runbook_report::screen::{Diagnosed, Screen};
+use runbook_report::screen::{Diagnosed, Screen, cost};
 use runbook_report::status::{Advice, AdvisedRun, KeyOutcome};
 use runbook_report::style::Style;
 use runbook_run::world::Observe as _;
@@ -266,7 +265,7 @@ impl Refused<'_> {
     fn outcome(&self, command: &Command) -> Outcome {
         match self.0.plan(command) {
             Ok(plan) if plan.converged.is_some() => Outcome::DoesNothing,
-            Ok(plan) => Outcome::Runs(Impact::of_plan(&plan).loses.text),
+            Ok(plan) => Outcome::Runs(cost(&plan)),
             Err(obstacles) => Outcome::Refused(obstacles),
         }
     }
