@@ -104,7 +104,7 @@ fn refuses_invalid_changes() {
     named("", &["is not a list of hosts of the group `etcd`"], 10);
 
     // A member that isn't in the inventory.
-    let foreign = "the cluster has a member `etcd3` that is on none of the given hosts";
+    let foreign = "member `etcd3` is on none of the known hosts";
     up("2.inv", &[foreign, "set `etcd_name` there to its name"]);
 
     // The plan warns of an even number of members.

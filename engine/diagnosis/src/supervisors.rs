@@ -262,7 +262,7 @@ impl<'a> Supervisors<'a> {
             Some(how) => (
                 format!("can't run: it is killed at each start ({how})"),
                 if CRASH_SIGNALS.iter().any(|signal| how.contains(signal)) {
-                    "install etcd's binary again: it crashes, so it may be corrupt, or built for another processor"
+                    "install etcd's binary again, which loses no data; it crashes, so it may be corrupt, or built for another processor"
                 } else {
                     "find what sends the signal: a limit on memory, a watchdog, or a script"
                 },

@@ -4,6 +4,7 @@ use runbook_diagnosis::advice::{guard_name, own_line};
 use runbook_model::advice::command::SHOW;
 use runbook_model::event::{RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
+use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
 use runbook_model::units::duration;
 
@@ -43,6 +44,12 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
         let mut reasons = Vec::new();
         for failure in failures(tracker) {
             reasons.push(failure.reason());
+            reasons.extend(
+                failure
+                    .hosts
+                    .iter()
+                    .filter_map(|host| host.output.lines().last()),
+            );
             add_failure(&mut screen, tracker, plan, &failure);
         }
         if let Some(guard) = &tracker.failed_guard
@@ -151,27 +158,36 @@ fn failed_guard(tracker: &Tracker, plan: &Plan, guard: &FailedGuard) -> Option<E
     })
 }
 
-/// Maximum number of hosts whose output is shown per failure.
+/// Maximum number of different outputs that are shown per failure.
 const MAX_OUTPUTS: usize = 3;
 
 fn add_failure(screen: &mut Screen, tracker: &Tracker, plan: &Plan, failure: &ActionFailure<'_>) {
     let mut quoted = String::new();
-    let outputs: Vec<_> = failure.hosts_with_output().collect();
+    let mut outputs: Vec<(&str, Vec<&HostName>)> = Vec::new();
+    for host in failure.hosts_with_output() {
+        match outputs.iter_mut().find(|(known, _)| *known == host.output) {
+            Some((_, hosts)) => hosts.push(host.name),
+            None => outputs.push((host.output, vec![host.name])),
+        }
+    }
     let mut omitted_lines = 0;
-    for host in outputs.iter().take(MAX_OUTPUTS) {
+    for (output, hosts) in outputs.iter().take(MAX_OUTPUTS) {
         let excerpt = if tracker.is_verbose {
-            Excerpt::whole(host.output)
+            Excerpt::whole(output)
         } else {
-            Excerpt::short(host.output)
+            Excerpt::short(output)
         };
         omitted_lines += excerpt.omitted;
         let text = indent(&excerpt.lines.join("\n"), "  ");
-        quoted += &format!("last output on {}:\n{text}", escape(host.name.as_str()));
+        quoted += &format!("last output on {}:\n{text}", host_list(hosts));
     }
 
     let show = SHOW.with(&format!("{} --format json", escape(&plan.run)));
     if outputs.len() > MAX_OUTPUTS {
-        let more = outputs.len() - MAX_OUTPUTS;
+        let more: usize = outputs[MAX_OUTPUTS..]
+            .iter()
+            .map(|(_, hosts)| hosts.len())
+            .sum();
         quoted += &format!("and {more} more with output: see {show}\n");
     } else if omitted_lines > 0 {
         quoted += &format!("{omitted_lines} earlier lines: see {show}\n");
