@@ -462,3 +462,11 @@ fn a_wrong_command_line_leads_to_one_that_works() {
     // Advice names this option if only a host has a client certificate.
     run("plan restore.etcdrb -i prod.inv --offline --yes").assert_stderr(0, &[]);
 }
+
+/// A printed command may have it already.
+#[test]
+fn yes_may_be_given_twice() {
+    let sandbox = sandbox();
+    let words = ["plan", "backup", "-i", "prod.inv", "--offline", "-y", "-y"];
+    sandbox.runbook(&words).assert_stderr(0, &[]);
+}

@@ -327,7 +327,7 @@ pub struct RunArgs {
     #[command(flatten)]
     pub hosts: RunHostsArgs,
     /// Don't ask before taking a run over, or before irreversible steps
-    #[arg(short, long)]
+    #[arg(short, long, overrides_with = "yes")]
     pub yes: bool,
     /// Continue despite the refusal that names this override (see `runbook explain overrides`); requires --reason
     #[arg(

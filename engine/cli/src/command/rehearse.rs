@@ -52,7 +52,7 @@ pub struct RehearseArgs {
     #[arg(short, long, conflicts_with = "format")]
     pub quiet: bool,
     /// Use a client certificate from a member's host without asking
-    #[arg(short, long)]
+    #[arg(short, long, overrides_with = "yes")]
     pub yes: bool,
 }
 

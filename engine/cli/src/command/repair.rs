@@ -43,7 +43,7 @@ pub struct RepairArgs {
     #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
     /// Don't ask before each run
-    #[arg(short, long)]
+    #[arg(short, long, overrides_with = "yes")]
     pub yes: bool,
     /// Allow an override that the advice names; requires --reason
     #[arg(long = "override", value_name = "NAME", requires = "reason", value_parser = OVERRIDES)]

@@ -64,7 +64,7 @@ pub struct ExecArgs {
     #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
     /// Don't ask about irreversible steps or a host's certificate
-    #[arg(short, long)]
+    #[arg(short, long, overrides_with = "yes")]
     pub yes: bool,
     /// Output format; markdown, json and html need -C
     #[arg(long, value_enum, default_value_t = ExecFormat::Human)]

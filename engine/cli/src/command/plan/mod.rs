@@ -80,7 +80,7 @@ pub struct PlanArgs {
     #[arg(long)]
     pub detailed_exitcode: bool,
     /// Use a client certificate from a member's host without asking
-    #[arg(short, long, hide_short_help = true)]
+    #[arg(short, long, hide_short_help = true, overrides_with = "yes")]
     pub yes: bool,
 }
 
