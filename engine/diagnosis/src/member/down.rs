@@ -197,7 +197,8 @@ impl Member<'_> {
             let stopped = Finding::new(Cause::Stopped, "stopped")
                 .shown_by(unread)
                 .shown_by(distinct(self.supervisors(facts).unit_complaints(), 2))
-                .highlight(self.supervisors(facts).last_exit());
+                .highlight(self.supervisors(facts).last_exit())
+                .highlight(crate::container::state(facts));
             return match self.supervisors(facts).idle_kubelet() {
                 Some(idle) => Finding {
                     task: idle.task,
