@@ -21,7 +21,7 @@ HEALTHY = re.compile(r"^Writes work \(([1-9]) of \1 members healthy|^cluster now
 HEALTH = re.compile(r"^(?:Writes |Whether writes |cluster now:).*", re.MULTILINE)
 USED_BACKUP = re.compile(r"using \S+/([^/\s]+)/snapshot\.db\.zst")
 # `repair` has no such line. It names the backup above its plan.
-ADVISED_BACKUP = re.compile(r"^repair restores the backup ([^\s;]+);", re.MULTILINE)
+ADVISED_BACKUP = re.compile(r"^repair restores the backup ([^\s;]+)", re.MULTILINE)
 
 
 @dataclass
