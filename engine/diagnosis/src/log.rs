@@ -137,8 +137,19 @@ pub(crate) fn complaint(log: &LogFacts) -> Option<Complaint> {
 
 /// The last error that has a time. [`complaint`] prefers a known one, even from the start before.
 pub(crate) fn newest_error(log: &LogFacts) -> Option<String> {
-    let mut said = since_last_start(log).filter_map(|line| Complaint::from_line(line, None));
-    said.find(|one| one.at_s.is_some()).map(|one| one.text)
+    const KEPT_AT_EACH_END: usize = 60;
+    let (line, complaint) = since_last_start(log)
+        .filter_map(|line| Some((line, Complaint::from_line(line, None)?)))
+        .find(|(_, complaint)| complaint.at_s.is_some())?;
+
+    // After a failed join, etcd prints the whole member list, and only then the reason.
+    let whole: Vec<_> = fatal_message(line).unwrap_or_default().chars().collect();
+    if whole.len() <= complaint.text.chars().count() {
+        return Some(complaint.text);
+    }
+    let start: String = whole[..KEPT_AT_EACH_END].iter().collect();
+    let end: String = whole[whole.len() - KEPT_AT_EACH_END..].iter().collect();
+    Some(format!("{start}...{end}"))
 }
 
 /// What a log in an unknown format ends with.
