@@ -176,7 +176,7 @@ fn restores_the_same_snapshot_again_only_on_request() {
     cluster.etcdctl(&["put", "key", "later"]);
     cluster.assert_refuses(3, &restore, &["already restored", "-e again=true"]);
     let unforced = cluster.sandbox.runbook(&exec("restore", "2.inv", &[]));
-    unforced.assert_stderr(0, &["Nothing to do"]);
+    unforced.assert_stderr(0, &["Nothing to do", "written or deleted since stays"]);
     assert_eq!(value(&cluster, "key"), "later");
     let again = cluster
         .sandbox

@@ -433,19 +433,20 @@ impl<'a> PlanBuilder<'a> {
     /// Why there is nothing to do, if all guards of `done when` hold where their runbook begins.
     fn converged(&self, used: &[GuardUse]) -> PlanResult<Option<String>> {
         let planned = self.plan_guards(used, self.start_view())?;
-        let done = !planned.is_empty() && planned.iter().all(|g| g.verdict.holds());
-        if done {
-            let forcing = used.iter().find_map(|used| self.forcing_parameter(used));
-            self.refuse_outdated_restore(&planned, forcing)?;
+        if planned.is_empty() || !planned.iter().all(|g| g.verdict.holds()) {
+            return Ok(None);
         }
-        Ok(done.then(|| {
-            let reasons = used.iter().zip(&planned).map(|(used, planned)| {
-                let forced = self.forcing_parameter(used);
-                let advice = forced.map(|name| format!("to run it anyway, add `-e {name}=true`"));
-                advice.unwrap_or_else(|| planned.verdict.headline().to_owned())
-            });
-            reasons.collect::<Vec<_>>().join("; ")
-        }))
+
+        let mut reasons = Vec::new();
+        for (used, planned) in used.iter().zip(&planned) {
+            if self.forcing_parameter(used).is_none() {
+                reasons.push(planned.verdict.headline().to_owned());
+            }
+        }
+        let forcing = used.iter().filter_map(|used| self.forcing_parameter(used));
+        reasons.extend(self.changes_since_restore(&planned, forcing.clone().next())?);
+        reasons.extend(forcing.map(|name| format!("to run it anyway, add `-e {name}=true`")));
+        Ok(Some(reasons.join("; ")))
     }
 
     /// The parameter in `not PARAMETER` or `not chosen(PARAMETER)`.

@@ -1,5 +1,6 @@
-//! A restore that has already happened does nothing. But `restore-over-live` asks to discard what
-//! clients have written, so "nothing to do" would be a wrong answer once they have written again.
+//! A restore that has already happened does nothing, so that a script can be started again after an
+//! interruption. But `restore-over-live` asks to discard what clients have written, so "nothing to
+//! do" would be a wrong answer once they have written again.
 
 use runbook_dsl::catalogue::GuardName;
 use runbook_model::advice::Offer;
@@ -17,23 +18,29 @@ const AGAIN: &str = "again";
 const TEST_WRITE_REVISIONS: i64 = 2;
 
 impl super::PlanBuilder<'_> {
-    /// `done_when` all hold. `forcing` is the runbook's parameter that would make it run anyway.
-    pub(super) fn refuse_outdated_restore(
+    /// Says which later changes stay in the cluster, or refuses if the operator has asked to discard
+    /// them. `done_when` all hold. `forcing` is the runbook's parameter that would make it run anyway.
+    pub(super) fn changes_since_restore(
         &self,
         done_when: &[PlannedGuard],
         forcing: Option<&str>,
-    ) -> PlanResult<()> {
+    ) -> PlanResult<Option<String>> {
         let is_restored = |planned: &PlannedGuard| {
             planned.demands(|guard| matches!(guard, Guard::RestoredFrom { .. }))
         };
-        let overrides = self.prepared.request.overrides;
-        if !overrides.contains_key(RESTORE_OVER_LIVE) || !done_when.iter().any(is_restored) {
-            return Ok(());
+        if !done_when.iter().any(is_restored) {
+            return Ok(None);
         }
         let tests_writes = walk::has_guard(self.prepared.request.checked, GuardName::Writable);
         let Some((then, now)) = progress_since_restore(self.start_view(), tests_writes) else {
-            return Ok(());
+            return Ok(None);
         };
+        let overrides = self.prepared.request.overrides;
+        if !overrides.contains_key(RESTORE_OVER_LIVE) {
+            return Ok(Some(format!(
+                "what clients have written or deleted since stays as it is (revision {then} to {now})"
+            )));
+        }
 
         let why = format!(
             "the cluster was already restored from this snapshot, but has gone from revision {then} to {now} since"
