@@ -415,6 +415,25 @@ fn a_misspelled_name_does_not_turn_encryption_off() {
 
 #[runbook_test::needs(server)]
 #[test]
+fn a_backup_that_misses_a_misspelled_setting_is_saved_and_fails() {
+    let cluster = deployed(1, "backup_stoer=store\n");
+    let store = cluster.sandbox.path().join("store");
+    fs::create_dir(&store).unwrap();
+
+    let text = ends_with(2, &cluster, "exec backup --yes");
+    assert!(
+        text.contains("was saved, but without `backup_store`"),
+        "{text}"
+    );
+    assert_eq!(files_in(&cluster, "/snapshot.db").len(), 1);
+
+    set(&cluster, "backup_store=store");
+    ends_with(0, &cluster, "exec backup --yes");
+    assert_ne!(fs::read_dir(store).unwrap().count(), 0);
+}
+
+#[runbook_test::needs(server)]
+#[test]
 fn a_saved_plan_or_a_resumed_backup_moves_the_snapshot_of_a_superseded_recovery() {
     for is_saved_plan in [true, false] {
         let cluster = deployed(3, "backup_store=store\n");

@@ -1,5 +1,6 @@
 //! What it takes to use a cluster's backups, besides their place.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -45,8 +46,8 @@ pub struct BackupKeys {
     pub may_drop_encryption: bool,
     /// The same for `backup_signing_key`.
     pub may_drop_signature: bool,
-    /// A variable that seems to be meant as `backup_recipients`, which isn't set.
-    pub misspelled_recipients: Option<String>,
+    /// For each setting that isn't set: a variable that seems to be meant as it.
+    pub misspelled: BTreeMap<&'static str, String>,
     /// The store of this control node's last backup of the cluster, if that was encrypted.
     pub last_encrypted_store: Option<PathBuf>,
     pub memory: Memory,
@@ -57,10 +58,20 @@ impl BackupKeys {
     /// If one of the recipients isn't a public key, or their variable's name is misspelled.
     pub fn check_recipients(&self) -> Result<(), BackupError> {
         // No earlier backup shows that the first one was meant to be encrypted.
-        if let Some(name) = &self.misspelled_recipients {
+        if let Some(name) = self.misspelled.get("backup_recipients") {
             return Err(BackupError::MisspelledRecipients(name.clone()));
         }
         crate::encryption::recipients(self).map(drop)
+    }
+
+    /// Why a new backup in the store may not be what the inventory asks for. Unlike a lack of
+    /// encryption, that is no reason to go without the backup.
+    pub fn ignored_settings(&self) -> impl Iterator<Item = String> {
+        self.misspelled.iter().map(|(setting, name)| {
+            format!(
+                "without `{setting}`, because the inventory sets `{name}` instead: correct the name, or set `{setting}` if that is another tool's variable"
+            )
+        })
     }
 
     /// Asks for its passphrase now, if it has one.

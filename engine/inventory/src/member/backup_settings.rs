@@ -1,5 +1,6 @@
 //! Where a cluster's backups are kept, and for how long.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use runbook_model::host::HostName;
@@ -39,9 +40,18 @@ pub struct BackupSettings {
     pub has_typed_recipients: bool,
     /// The same for `backup_signing_key`.
     pub has_typed_signing_key: bool,
-    /// If `backup_recipients` isn't set: a variable whose name is one typo away from it.
-    pub misspelled_recipients: Option<String>,
+    /// For each setting of new backups that isn't set: a variable whose name is one typo away from it.
+    pub misspelled: BTreeMap<&'static str, String>,
 }
+
+/// Without one of these, a backup goes to another place, or lacks something that was asked for.
+const SETTINGS_OF_NEW_BACKUPS: [&str; 5] = [
+    "backup_store",
+    "backup_recipients",
+    "backup_signing_key",
+    "backup_secrets",
+    "backup_kubernetes_keys",
+];
 
 /// For each setting that may have another value than it seems to have: the vault that could set it,
 /// and why that is closed.
@@ -92,7 +102,10 @@ impl Inventory {
         let settings = BackupSettings {
             has_typed_recipients: is_typed("backup_recipients"),
             has_typed_signing_key: is_typed("backup_signing_key"),
-            misspelled_recipients: self.misspelling_of("backup_recipients", hosts),
+            misspelled: SETTINGS_OF_NEW_BACKUPS
+                .into_iter()
+                .filter_map(|name| Some((name, self.misspelling_of(name, hosts)?)))
+                .collect(),
             unknown: UnknownSettings {
                 store: hidden("backup_store"),
                 keep: hidden("backup_keep"),

@@ -60,6 +60,9 @@ impl OrderExecutor<'_> {
         let mut source = world.source_cluster(spec);
         source.purpose = *purpose;
         let mut faults = faults.clone();
+        if RunBackup::parse(path).is_some() {
+            faults.extend(keys.ignored_settings());
+        }
         if let Some(sources) = secrets {
             match Box::pin(world.seal_secrets(spec, sources, dest, &mut faults)).await {
                 Ok(sealed) => {
