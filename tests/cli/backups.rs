@@ -420,6 +420,23 @@ fn has_failed_backup(cluster: &LocalCluster) -> bool {
 
 #[runbook_test::needs(server)]
 #[test]
+fn status_reports_a_newest_backup_that_is_empty() {
+    let cluster = deployed(1, "");
+    ends_with(0, &cluster, "exec backup");
+    let mut entries = fs::read_dir(default_store(&cluster)).unwrap().flatten();
+    let backup = entries.find(|entry| entry.path().join("manifest.json").exists());
+    fs::write(backup.unwrap().path().join("snapshot.db.zst"), "").unwrap();
+
+    let status = status_text(&cluster, "table");
+    assert!(status.contains("has 0 bytes instead of"), "{status}");
+
+    put(&cluster, "later", 1);
+    ends_with(0, &cluster, "exec backup");
+    assert!(!status_text(&cluster, "table").contains("can't be restored"));
+}
+
+#[runbook_test::needs(server)]
+#[test]
 fn a_backup_that_finds_corruption_is_saved_and_fails() {
     let cluster = deployed(1, "backup_keep=daily 1d\n");
     cluster.etcdctl(&["put", "account", "balance-1000"]);
@@ -438,6 +455,7 @@ fn a_backup_that_finds_corruption_is_saved_and_fails() {
         text.contains("was saved, but") && text.contains(&good),
         "{text}"
     );
+    assert!(text.contains("next: runbook status"), "{text}");
     assert!(has_failed_backup(&cluster));
     let verified = ends_with(0, &cluster, "backups verify --all");
     assert_eq!(verified.matches("valid").count(), 3, "{verified}");

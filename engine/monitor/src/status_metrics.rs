@@ -139,6 +139,8 @@ impl Metric {
 pub struct BackupStatus {
     /// Why the store can't be read, and what to do.
     pub unreadable: Option<String>,
+    /// The name of the newest backup and what is wrong with it, if it can't be restored.
+    pub unusable: Option<(String, String)>,
     /// 0 if the store that the inventory names is empty. None if there may be backups elsewhere, or
     /// the store can't be read.
     pub newest_at: Option<i64>,

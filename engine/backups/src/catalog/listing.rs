@@ -63,14 +63,17 @@ impl Listing {
         })
     }
 
+    /// The backups that can't be used, although they are newer than any that can.
+    pub fn newer_unusable(&self) -> impl Iterator<Item = &Unusable> {
+        let newest = self.backups.first().map(|backup| &backup.id);
+        let unusable = self.unusable.iter();
+        unusable.filter(move |other| Some(&other.id) > newest)
+    }
+
     /// Why the newest backup can't be read, if the store refuses it.
     pub fn refusal(&self) -> Option<&Unusable> {
-        let newest = self.backups.first().map(|backup| &backup.id);
-        let mut newer = self
-            .unusable
-            .iter()
-            .filter(|other| Some(&other.id) > newest);
-        newer.find(|other| other.doubt == Some(Doubt::Refused))
+        self.newer_unusable()
+            .find(|other| other.doubt == Some(Doubt::Refused))
     }
 }
 

@@ -213,11 +213,17 @@ fn samples(examination: &Examination, context: &Context) -> StatusSamples {
     StatusSamples::of(view, &certificates, &backups)
 }
 
-/// Empty if the newest backup is recent enough, and none has failed since.
+/// Empty if the newest backup is complete and recent enough, and none has failed since.
 fn backup_problems(status: &BackupStatus, now: i64) -> Vec<String> {
     let mut problems = Vec::new();
+    if let Some((name, why)) = &status.unusable {
+        problems.push(format!("the backup {name} can't be restored: {why}"));
+    }
     match (&status.unreadable, status.newest_at) {
         (Some(why), _) => problems.push(format!("the backups can't be read: {why}")),
+        (None, Some(0)) if status.unusable.is_some() => {
+            problems.push("there is no other backup".to_owned());
+        }
         (None, Some(0)) => problems.push("there is no backup".to_owned()),
         (None, Some(at)) if now - at > BACKUP_AGE_LIMIT_S => {
             problems.push(format!("the newest backup is {} old", age(now - at)));

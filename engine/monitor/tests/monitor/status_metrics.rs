@@ -168,6 +168,7 @@ fn reads_certificates_of_silent_members_from_files() {
     let clients = BTreeMap::from([("etcd".to_owned(), client)]);
     let status = runbook_monitor::BackupStatus {
         unreadable: None,
+        unusable: None,
         newest_at: Some(NOW - DAY),
         last_attempt: runbook_monitor::LastAttempt::FailedAt(NOW),
         proven_at: Some(1000),

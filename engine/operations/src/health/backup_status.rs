@@ -49,8 +49,10 @@ pub fn read(
         .max();
     let proven = proven_restores(context);
     let proof = last_in_store(&proven, &store).map(|(_, proof)| proof);
+    let unusable = listing.iter().flat_map(Listing::newer_unusable).next();
     let status = BackupStatus {
         unreadable,
+        unusable: unusable.map(|backup| (backup.id.clone(), backup.why.clone())),
         newest_at,
         last_attempt: last_attempt(&store, noted, newest_at, context),
         proven_at: proof.map(|proof| proof.at),
@@ -68,6 +70,7 @@ pub fn read(
 pub fn unreadable(failure: &Failure) -> BackupStatus {
     BackupStatus {
         unreadable: Some(summary_of(failure)),
+        unusable: None,
         newest_at: None,
         last_attempt: LastAttempt::Unknown,
         proven_at: None,

@@ -51,6 +51,7 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
         // A repair goes on by itself.
         RunEnd::Done { .. } if tracker.is_brief => NextSteps::default(),
         RunEnd::Done { .. } => rejoin_pods(plan, flags),
+        RunEnd::Failed { .. } if plan.is_backup() => after_failed_backup(flags, &hint),
         RunEnd::Failed { .. } => match &tracker.why_not_resume {
             Some(why) => instead_of_resume(command(UNLOCK), why),
             None => resume(Some(&format!("fix the cause of the failure above{hint}"))),
@@ -108,6 +109,19 @@ fn after_new_ca(mut steps: NextSteps, resume: Command) -> NextSteps {
     steps.next = Some(Suggestion::new(
         resume.flag("--yes"),
         "continues to the end, and drops the old CA; without `--yes`, it asks first",
+    ));
+    steps
+}
+
+/// A backup leaves nothing half done. If it has found a fault, `resume` would only see that the
+/// snapshot is in the store, and report success.
+fn after_failed_backup(flags: &str, hint: &str) -> NextSteps {
+    let mut steps = NextSteps::run(Suggestion::new(
+        STATUS.on(flags),
+        "shows whether the cluster and its backups are intact, and what to do if not",
+    ));
+    steps.add_task(format!(
+        "fix the cause of the failure above, and take a new backup{hint}"
     ));
     steps
 }
