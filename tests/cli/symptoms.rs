@@ -151,3 +151,23 @@ fn a_cluster_that_takes_no_writes_or_has_lost_some_is_no_success() {
     assert!(cluster.etcdctl(&["alarm", "list"]).contains("NOSPACE"));
     assert_state(3, "writes-blocked");
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_refusal_has_the_authors_words_beside_the_fault() {
+    let cluster = crate::data::deployed(3, "");
+    let runbook = r#"runbook own {
+  about "A test."
+  edition 1
+  target members = group(etcd)
+  require cluster-healthy else "Ask the storage team first."
+  step "Wait" on members { shell "true" changes nothing }
+}"#;
+    cluster.sandbox.write("own.etcdrb", runbook.as_bytes());
+    cluster.kill(3);
+    cluster.wait_for_leader();
+
+    let text = crate::data::ends_with(3, &cluster, "exec own.etcdrb");
+    assert!(text.contains("etcd3: stopped"), "{text}");
+    assert!(text.contains("Ask the storage team first."), "{text}");
+}

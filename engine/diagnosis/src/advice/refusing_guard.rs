@@ -53,7 +53,10 @@ impl GuardRole {
                     | Guard::NoAlarm { .. }
             )
         };
-        if planned.demands(is_reachable) {
+        // What an author has written for this very case is never implied by a finding.
+        let has_authors_words = planned.otherwise_for(&planned.verdict).is_some()
+            && own_line(plan, planned.place).is_some();
+        if planned.demands(is_reachable) || has_authors_words {
             Self::Own
         } else if lacks_hosts && matches!(*planned.verdict, Verdict::Unknown { .. }) {
             Self::LacksHosts
