@@ -3,7 +3,7 @@
 //! A reader may stop after the first words, so the line begins with the worst thing that may be true.
 //! No part says "nothing": that word stands alone, if there is no part.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_model::action::{DataDirChange, Resource};
 use runbook_model::auth::AuthChange;
@@ -34,11 +34,11 @@ pub(super) fn describe(work: &Work<'_>) -> Part {
         let text = "any keys that the run overwrites or deletes (not counted)";
         parts.push((Statement::new(Tone::Warn, text), None));
     } else {
-        parts.extend(of_written_keys(&writes));
+        parts.extend(replaced_keys(&writes));
     }
-    parts.extend(resources.filter_map(of_resource));
+    parts.extend(resources.filter_map(resource_loss));
     parts.extend(changed_data_files(work));
-    parts.extend(of_programs(work));
+    parts.extend(program_loss(work));
     worst_first(parts)
 }
 
@@ -60,7 +60,7 @@ fn worst_first(mut parts: Vec<Part>) -> Part {
 }
 
 /// This includes the programs with `leaves etcd`, which says nothing about keys.
-fn of_programs(work: &Work<'_>) -> Option<Part> {
+fn program_loss(work: &Work<'_>) -> Option<Part> {
     let steps = work.steps_with(|one| work.plan.is_unpredictable(one.planned))?;
     Some((Statement::depends_on_program(&steps), None))
 }
@@ -74,7 +74,7 @@ fn changed_data_files(work: &Work<'_>) -> Option<Part> {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn of_resource(resource: Resource<'_>) -> Option<Part> {
+fn resource_loss(resource: Resource<'_>) -> Option<Part> {
     let text = match resource {
         Resource::Cluster(ClusterChange::Compact { keep: 0, .. }) => {
             "only history: all earlier revisions".to_owned()
@@ -103,7 +103,7 @@ fn of_resource(resource: Resource<'_>) -> Option<Part> {
 }
 
 /// One part each for all deletions, all puts and all restores of keys.
-fn of_written_keys(writes: &[&KeyRestore]) -> Vec<Part> {
+fn replaced_keys(writes: &[&KeyRestore]) -> Vec<Part> {
     let count = |is_kind: fn(&KeyRestore) -> bool, write| {
         let keys = writes
             .iter()
@@ -172,14 +172,15 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
         return Vec::new();
     }
 
-    let others = plan.forecast.other_copies.iter();
-    let others = others.filter_map(|copy| of_other_copy(plan, copy));
+    let others = &plan.forecast.other_copies;
+    let counted_others = others.iter().filter_map(|copy| other_copy_loss(plan, copy));
     let more: Vec<_> = plan
         .salvage_losses()
         .cloned()
         .map(uncounted)
-        .chain(of_users(&plan.forecast.users))
-        .chain(others)
+        .chain(user_losses(&plan.forecast.users))
+        .chain(counted_others)
+        .chain(uncounted_copies(others))
         .collect();
     let counted = match &plan.forecast.keys {
         Some(KeyCount::Counted(loss)) => Some(loss),
@@ -191,14 +192,14 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
             "any writes that are only on {lacking} (not counted)"
         ))
     };
-    let left_out = of_left_out_voters(plan, &stake);
+    let left_out = left_out_voter_loss(plan, &stake);
     let mut parts = match stake.kept {
         Kept::Nothing => vec![uncounted(all_keys(work))],
-        Kept::Snapshot { .. } => of_restore(plan, !lacking.is_empty(), &more, later)
+        Kept::Snapshot { .. } => restore_loss(plan, !lacking.is_empty(), &more, later)
             .into_iter()
             .collect(),
         Kept::Survivor { ref host, .. } => match (counted, later) {
-            (Some(loss), _) => of_survivor(host, loss, later),
+            (Some(loss), _) => survivor_losses(host, loss, later),
             (None, Some(later)) if lacking.is_empty() => vec![uncounted(later.to_owned())],
             (None, Some(later)) => vec![only_on_lacking(), uncounted(later.to_owned())],
             (None, None) if !lacking.is_empty() => vec![only_on_lacking()],
@@ -218,7 +219,7 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
     };
     parts.extend(more);
     parts.extend(left_out);
-    parts.extend(of_v2_store(plan));
+    parts.extend(v2_loss(plan));
     parts
 }
 
@@ -227,7 +228,7 @@ fn uncounted(text: String) -> Part {
 }
 
 /// Without a quorum that serves, a voter that takes no part in the run may have the newest writes.
-fn of_left_out_voters(plan: &Plan, stake: &Stake) -> Option<Part> {
+fn left_out_voter_loss(plan: &Plan, stake: &Stake) -> Option<Part> {
     let replaces_data = matches!(stake.kept, Kept::Snapshot { .. } | Kept::Survivor { .. });
     if !replaces_data || plan.quorum_before.holds() {
         return None;
@@ -249,7 +250,7 @@ fn of_left_out_voters(plan: &Plan, stake: &Stake) -> Option<Part> {
 }
 
 /// `lost_keys` only counts the keys of the v3 API.
-fn of_v2_store(plan: &Plan) -> Option<Part> {
+fn v2_loss(plan: &Plan) -> Option<Part> {
     let keys = plan
         .requires
         .iter()
@@ -267,12 +268,12 @@ fn of_v2_store(plan: &Plan) -> Option<Part> {
 }
 
 /// After a split brain, a key that only the survivor has may be new there, or deleted on the other side.
-fn of_survivor(host: &HostName, loss: &KeyLoss, later: Option<&str>) -> Vec<Part> {
+fn survivor_losses(host: &HostName, loss: &KeyLoss, later: Option<&str>) -> Vec<Part> {
     let lost = KeyLoss {
         deleted: 0,
         ..loss.clone()
     };
-    let mut parts = Vec::from_iter(of_keys(&lost, later));
+    let mut parts: Vec<_> = of_keys(&lost, later).into_iter().collect();
     if loss.deleted > 0 {
         let text = format!(
             "clients get {} that only {host} has, even if deleted elsewhere",
@@ -298,12 +299,12 @@ fn lacking_hosts(plan: &Plan, stake: &Stake) -> String {
 }
 
 /// None if nothing is lost, or if `more` says all that is.
-fn of_restore(plan: &Plan, has_gap: bool, more: &[Part], later: Option<&str>) -> Option<Part> {
+fn restore_loss(plan: &Plan, has_gap: bool, more: &[Part], later: Option<&str>) -> Option<Part> {
     let unknown =
         |why: &str| format!("all writes since the backup; the keys were not counted: {why}");
     let text = match (&plan.forecast.keys, &plan.forecast.backup) {
         (Some(KeyCount::Counted(loss)), _) if restores_other_cluster(plan) => {
-            return Some(of_other_cluster(loss, later));
+            return Some(other_cluster_loss(loss, later));
         }
         (Some(KeyCount::Counted(loss)), _) => return of_keys(loss, later),
         (
@@ -331,7 +332,7 @@ fn of_restore(plan: &Plan, has_gap: bool, more: &[Part], later: Option<&str>) ->
 }
 
 /// The two clusters share no history, so no key is new, and none comes back.
-fn of_other_cluster(loss: &KeyLoss, later: Option<&str>) -> Part {
+fn other_cluster_loss(loss: &KeyLoss, later: Option<&str>) -> Part {
     let total = loss.new + loss.changed + loss.leased;
     let bound = loss.incomplete.as_ref().map_or("", |_| "at least ");
     let mut text = format!(
@@ -368,17 +369,17 @@ fn returning_keys(loss: &KeyLoss) -> Option<String> {
 }
 
 /// Copies may have the same keys, so their counts can't be added up.
-fn of_other_copy(plan: &Plan, CountedCopy { name, keys }: &CountedCopy) -> Option<Part> {
+fn other_copy_loss(plan: &Plan, CountedCopy { name, keys }: &CountedCopy) -> Option<Part> {
     let (tone, text) = match keys {
         KeyCount::Counted(loss) if restores_other_cluster(plan) => {
-            (Tone::Bad, of_other_cluster(loss, None).0.text)
+            (Tone::Bad, other_cluster_loss(loss, None).0.text)
         }
         KeyCount::Counted(loss) if is_nothing(loss) => (Tone::Bad, returning_keys(loss)?),
         KeyCount::Counted(loss) => {
             let (statement, _) = of_keys(loss, None)?;
             (statement.tone, statement.text)
         }
-        KeyCount::Unknown { why, .. } => (Tone::Bad, format!("not counted ({why})")),
+        KeyCount::Unknown { .. } => return None,
     };
     Some((
         Statement::new(tone, format!("compared with {name}: {text}")),
@@ -386,7 +387,24 @@ fn of_other_copy(plan: &Plan, CountedCopy { name, keys }: &CountedCopy) -> Optio
     ))
 }
 
-fn of_users(loss: &UserLoss) -> Vec<Part> {
+/// One part for each reason why the keys of copies weren't counted.
+fn uncounted_copies(copies: &[CountedCopy]) -> Vec<Part> {
+    let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for CountedCopy { name, keys } in copies {
+        if let KeyCount::Unknown { why, .. } = keys {
+            names.entry(why).or_default().push(name);
+        }
+    }
+    let describe = |(why, names): (&str, Vec<&str>)| {
+        let places = names.join(" or in ");
+        uncounted(format!(
+            "any writes that are only in {places} (not counted; {why})"
+        ))
+    };
+    names.into_iter().map(describe).collect()
+}
+
+fn user_losses(loss: &UserLoss) -> Vec<Part> {
     const MOST_NAMES: usize = 3;
     let named = |names: &BTreeSet<String>, noun: &str| {
         let mut shown: Vec<_> = names.iter().take(MOST_NAMES).map(String::as_str).collect();
@@ -466,7 +484,26 @@ fn of_keys(loss: &KeyLoss, later: Option<&str>) -> Option<Part> {
 
 #[cfg(test)]
 mod tests {
-    use super::{KeyLoss, Statement, Tone, of_keys, worst_first};
+    use super::*;
+
+    #[test]
+    fn copies_that_were_not_counted_for_one_reason_share_a_part() {
+        let copy = |name: &str| CountedCopy {
+            name: name.to_owned(),
+            keys: KeyCount::Unknown {
+                why: "too large".to_owned(),
+                total: None,
+            },
+        };
+        let (line, keys) = worst_first(uncounted_copies(&[copy("a:/x"), copy("b:/y")]));
+        assert_eq!(
+            (&*line.text, keys),
+            (
+                "any writes that are only in a:/x or in b:/y (not counted; too large)",
+                None
+            )
+        );
+    }
 
     #[test]
     fn a_loss_comes_before_a_doubt_and_a_doubt_before_a_small_loss() {
