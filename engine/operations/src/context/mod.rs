@@ -175,6 +175,11 @@ impl Context {
         }
     }
 
+    /// Keeps [`Self::warn_once`] from repeating what the command says in another way.
+    pub(crate) fn skip_warning(&self, text: String) {
+        self.is_new_warning(text);
+    }
+
     /// Shows each of these warnings, unless the command has shown it before.
     pub fn warn_about<'a>(&self, warnings: impl IntoIterator<Item = &'a (dyn Diagnostic + 'a)>) {
         let style = Style {

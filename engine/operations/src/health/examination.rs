@@ -9,6 +9,7 @@ use runbook_model::advice::Job;
 use runbook_model::advice::command::{Command, REPAIR, STATUS};
 use runbook_model::cluster::MemberQuery;
 use runbook_model::data::found;
+use runbook_model::data::search::search_stops;
 use runbook_model::history::UnfinishedRun;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::View;
@@ -240,6 +241,10 @@ async fn observe_and_diagnose(
         for line in found::explain(&view) {
             context.inform(escape(&line));
         }
+    }
+    // The screen says this as `not checked`, so the plans of its advice needn't warn of it.
+    if let Some(stops) = search_stops(&view).filter(|_| !view.serves_data()) {
+        context.skip_warning(stops);
     }
     let findings = diagnose_with_prefixes(&mut view, &world, depth).await;
     Ok(Examination {
