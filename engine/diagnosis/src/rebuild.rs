@@ -339,7 +339,7 @@ pub(crate) fn from_copy(copy: &DataCopy<'_>, view: &View) -> Option<Remedy> {
     let gap = Gap::within(copy).or(gap);
     remedy.keeps_all = gap.is_none();
     if let Some(gap) = gap {
-        remedy.effect += &format!("; {}", gap.risk());
+        remedy.add_loss(&gap.risk());
     }
     Some(remedy)
 }
@@ -358,6 +358,8 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
         Some(base) => effect += &format!("; its WAL is applied to {base}"),
         None => {}
     }
+    let mut remedy = Remedy::new(recovery_job(host, data, view), effect);
+
     let has_cut_log = data.base.is_some()
         && data
             .host()
@@ -367,10 +369,9 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
         || data.host().and_then(|host| view.log_damage(host)).is_some()
         || data.log.is_some_and(|log| log.damage.is_some())
     {
-        effect += "; its last writes may be lost";
+        remedy.add_loss("its last writes may be lost");
     }
     let if_running = risk_of_running("the cluster that serves now is stopped", view);
-    let mut remedy = Remedy::new(recovery_job(host, data, view), effect);
     remedy.may_override.extend([
         (ATTESTED_DEAD, if_running),
         CORRUPT_SNAPSHOT,
@@ -407,16 +408,16 @@ fn recovery_job(host: &HostName, data: &DataCopy<'_>, view: &View) -> Job {
 }
 
 fn restore(backup: &KnownBackup, view: &View) -> Remedy {
-    let effect = format!(
-        "restores the backup {}; writes after revision {} are lost",
-        backup.id, backup.revision
-    );
     let if_running = risk_of_running(WRITES_SINCE_BACKUP, view);
     let job = Job::Restore {
         snapshot: (!backup.is_latest).then(|| backup.id.clone()),
         without: Vec::new(),
     };
-    let mut remedy = Remedy::new(job, effect);
+    let mut remedy = Remedy::new(job, format!("restores the backup {}", backup.id));
+    remedy.add_loss(&format!(
+        "writes after revision {} are lost",
+        backup.revision
+    ));
     remedy.may_override.extend([
         (ATTESTED_DEAD, risk_of_attesting(view)),
         ("restore-over-live", if_running),

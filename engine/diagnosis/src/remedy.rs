@@ -20,6 +20,10 @@ pub struct Remedy {
     pub job: Job,
     /// What it does, and which data it keeps.
     pub effect: String,
+    /// The same without its losses. Clients may write after the diagnosis, so its plan knows those
+    /// better.
+    #[serde(skip)]
+    pub action: String,
     /// The overrides that it may be advised with.
     #[serde(skip)]
     pub may_override: Vec<Override>,
@@ -211,15 +215,21 @@ const WITH_HOOKS: Override = (
 
 impl Remedy {
     pub(crate) fn new(job: Job, effect: impl Into<String>) -> Self {
+        let effect = effect.into();
         Self {
             job,
-            effect: effect.into(),
+            action: effect.clone(),
+            effect,
             may_override: vec![WITH_HOOKS],
             gives_up_hosts: false,
             leaves_behind: None,
             doubt: None,
             keeps_all: false,
         }
+    }
+
+    pub(crate) fn add_loss(&mut self, loss: &str) {
+        self.effect += &format!("; {loss}");
     }
 
     pub(crate) fn replace(member: &HostName, also: &[&HostName], effect: String) -> Self {
@@ -313,7 +323,9 @@ impl Remedy {
             return vec![self];
         };
         *without = owned(&missing);
-        partial.effect += &format!("; {} can join later", names(&missing));
+        let later = format!("; {} can join later", names(&missing));
+        partial.action += &later;
+        partial.effect += &later;
         vec![self, partial]
     }
 }

@@ -100,7 +100,8 @@ impl RepairArgs {
 
     /// The run that is about to start.
     fn describe(&self, next: &NextRun) -> String {
-        let (plan, style) = (&next.planned.plan, stdout_style());
+        let plan = &next.planned.plan;
+        let style = stdout_style();
         let mut text = "\n".to_owned();
         if let Some(source) = next.source() {
             text += &wrap(&escape(&format!("repair {source}")), style.width, "  ");

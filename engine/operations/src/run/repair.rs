@@ -40,13 +40,9 @@ pub struct NextRun {
 impl NextRun {
     /// For a rebuild: exactly which data it uses. The summary of its plan only names the host or the
     /// backup's time.
-    pub fn source(&self) -> Option<String> {
-        let Remedy { job, effect, .. } = &self.remedy;
-
-        // Clients may have written since the diagnosis, so only the plan says what is lost.
-        let clauses = effect.split("; ");
-        let source: Vec<_> = clauses.take_while(|text| !text.contains(" lost")).collect();
-        job.is_rebuild().then(|| source.join("; "))
+    pub fn source(&self) -> Option<&str> {
+        let Remedy { job, action, .. } = &self.remedy;
+        job.is_rebuild().then_some(action)
     }
 }
 

@@ -118,11 +118,6 @@ impl AdvisedRun {
 }
 
 impl Choice {
-    /// What the run does. The rest of its effect is about losses, which its plan knows better.
-    pub(super) fn action(&self) -> &str {
-        self.remedy.effect.split("; ").next().unwrap_or_default()
-    }
-
     /// What the operator accepts besides the loss of keys.
     pub(super) fn other_risks(&self) -> impl Iterator<Item = &String> {
         let all = self.overrides.iter().zip(&self.gives_up);
@@ -136,7 +131,7 @@ impl Choice {
     fn cost(&self, doubt: Option<&Doubt>, has_rivals: bool) -> String {
         // The plan knows better than the advice what a restore loses.
         let effect = match self.remedy.job {
-            Job::Restore { ref without, .. } if without.is_empty() => self.action(),
+            Job::Restore { .. } => &self.remedy.action,
             _ => &self.remedy.effect,
         };
         let loses = losing(self.keys.loses());

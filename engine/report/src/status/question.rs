@@ -23,7 +23,7 @@ impl Answer {
     /// Follows "it". The plan has the details.
     pub fn effect(&self) -> String {
         match self {
-            Self::Run(choice) => choice.action().to_owned(),
+            Self::Run(choice) => choice.remedy.action.clone(),
             Self::Copy { path, .. } => format!("uses the copy {path}"),
         }
     }
