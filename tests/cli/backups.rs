@@ -455,7 +455,7 @@ fn a_backup_that_finds_corruption_is_saved_and_fails() {
         text.contains("was saved, but") && text.contains(&good),
         "{text}"
     );
-    assert!(text.contains("next: runbook status"), "{text}");
+    assert!(text.contains("next: runbook status -i 1.inv"), "{text}");
     assert!(has_failed_backup(&cluster));
     let verified = ends_with(0, &cluster, "backups verify --all");
     assert_eq!(verified.matches("valid").count(), 3, "{verified}");

@@ -84,6 +84,7 @@ impl ProgressView {
             printed_ms: jiff::Timestamp::now().as_millisecond(),
         };
         state.tracker.is_brief = matches!(format, ProgressFormat::Brief { .. });
+        state.tracker.cluster_flags = Some(start.cluster_flags);
         state.tracker.is_verbose = verbosity != Verbosity::Normal;
         // The earlier events of a resumed run aren't shown.
         for record in start.earlier {

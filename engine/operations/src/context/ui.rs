@@ -107,8 +107,10 @@ pub trait Ui: Send + Sync {
 pub struct RunStart<'a> {
     /// Its journal so far.
     pub earlier: &'a [Record],
-    /// Flags to append to the commands that are suggested at its end.
+    /// For the commands that continue it. Those find the rest in its journal.
     pub flags: String,
+    /// For other commands on the same cluster.
+    pub cluster_flags: String,
     /// It only removes what a rehearsal has left.
     pub is_cleanup: bool,
 }

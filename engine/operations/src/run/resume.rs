@@ -195,6 +195,7 @@ fn carry_on(
         start: RunStart {
             earlier: &records,
             flags: continuation_flags(reach, &given.variables, &plan, context),
+            cluster_flags: hosts.cluster_request().flags(context),
             is_cleanup: matches!(continuation, Continuation::Cleanup),
         },
         cluster: plan.cluster.clone(),

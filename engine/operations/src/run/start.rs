@@ -16,11 +16,11 @@ use crate::context::{Context, Failure, Notice, RunStart, exit};
 use crate::inputs::backups::try_bucket;
 use crate::inputs::command_line::continuation_flags;
 use crate::inputs::command_line::unstored_flags;
-use crate::inputs::request::RunbookRequest;
+use crate::inputs::request::{ClusterRequest, RunbookRequest};
 use crate::inputs::stored_runs::runs_dir;
 use crate::plan::attempts::{Purpose, plan_request};
 use crate::plan::planning::Inputs;
-use crate::plan::real_hosts::{PlannedRun, dry_run_exit_code, exit_code};
+use crate::plan::real_hosts::{HostAccess, PlannedRun, dry_run_exit_code, exit_code};
 use crate::plan::saved_login::connection_record;
 use crate::plan::unreachable::unreachable_failure;
 
@@ -194,6 +194,7 @@ pub(super) fn execute_plan(
                 &plan,
                 context,
             ),
+            cluster_flags: whole_cluster(&request, &access).flags(context),
             is_cleanup: false,
         },
         cluster: plan.cluster.clone(),
@@ -219,6 +220,14 @@ pub(super) fn execute_plan(
         results::show_closed_ports(&plan, &view, world, context);
     }
     Ok(end)
+}
+
+/// Other commands don't know the runbook's parameters.
+fn whole_cluster(request: &RunbookRequest, access: &HostAccess) -> ClusterRequest {
+    let mut cluster = request.cluster();
+    let parameters: Vec<_> = access.extra.parameters.keys().map(String::as_str).collect();
+    cluster.inventory.variables.remove(&parameters);
+    cluster
 }
 
 /// The exit code of a dry run: 0 if the run would start, and no guard is certain to stop it.

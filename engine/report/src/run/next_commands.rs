@@ -18,8 +18,9 @@ use runbook_model::reasons::StopReason;
 use super::follow_up::removed_members;
 use super::tracker::Tracker;
 
-/// `flags` are the options that the commands need to reach the same hosts.
+/// `flags` are the options of the commands that continue the run.
 pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextSteps {
+    let cluster = tracker.cluster_flags.as_deref().unwrap_or(flags);
     let command = |subcommand: Subcommand| subcommand.on(flags).operand(&plan.run);
     let show = |effect| Suggestion::new(SHOW.on("").operand(&plan.run), effect);
     let resume = |task: Option<&str>| {
@@ -50,8 +51,8 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
         RunEnd::Refused { .. } => NextSteps::default(),
         // A repair goes on by itself.
         RunEnd::Done { .. } if tracker.is_brief => NextSteps::default(),
-        RunEnd::Done { .. } => rejoin_pods(plan, flags),
-        RunEnd::Failed { .. } if plan.is_backup() => after_failed_backup(flags, &hint),
+        RunEnd::Done { .. } => rejoin_pods(plan, cluster),
+        RunEnd::Failed { .. } if plan.is_backup() => after_failed_backup(cluster, &hint),
         RunEnd::Failed { .. } => match &tracker.why_not_resume {
             Some(why) => instead_of_resume(command(UNLOCK), why),
             None => resume(Some(&format!("fix the cause of the failure above{hint}"))),
@@ -91,12 +92,14 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
             .or(show("shows the full details first"))
         }
         RunEnd::Locked { .. } => NextSteps::task(format!(
-            "wait for that run to finish; {STATUS} shows how far it is. If it has stopped or its process has died, {} continues it, and {} gives it up",
+            "wait for that run to finish; `{}` shows how far it is. If it has stopped or its process has died, {} continues it, and {} gives it up",
+            STATUS.on(cluster),
             RESUME.with("RUN"),
             UNLOCK.with("RUN")
         )),
         RunEnd::LockLost { .. } => NextSteps::task(format!(
-            "{STATUS} shows who has the cluster now, and whether this run can continue"
+            "`{}` shows who has the cluster now, and whether this run can continue",
+            STATUS.on(cluster)
         )),
         RunEnd::Stuck { .. } => after_failed_undo(plan, flags),
     }

@@ -20,6 +20,8 @@ pub struct Tracker {
     /// Gives each step its own lines, even if the plan has nothing to change in it, and shows the
     /// whole output of a failed action.
     pub is_verbose: bool,
+    /// The options with which another command reaches the run's cluster. A journal doesn't have them.
+    pub cluster_flags: Option<String>,
     pub(super) idle_series: Vec<Vec<usize>>,
     /// Set once the run has started.
     pub plan: Option<Box<Plan>>,
