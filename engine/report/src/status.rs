@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 
 use runbook_diagnosis::{Finding, not_checked, warnings};
 use runbook_model::cluster::{DEFAULT_QUOTA, MemberProbe, MemberStatus, SilentCause};
+use runbook_model::data::kept;
 use runbook_model::host::HostName;
 use runbook_model::quorum::quorum;
 use runbook_model::units::bytes;
@@ -69,11 +70,39 @@ pub(crate) fn side_notes(view: &View, has_room: bool) -> Vec<Entry> {
         notes.extend(certificates::explanations(view));
     }
     notes.extend(reported_errors(view));
+    notes.extend(old_data(view));
     notes.extend(versions::unfinished_changes(view));
     if has_room {
         notes.extend(versions::faults(view));
     }
     notes
+}
+
+/// The old data directories, where space is short.
+fn old_data(view: &View) -> Option<Entry> {
+    let hosts = kept::crowded_hosts(view);
+    let disk_of = |host| {
+        Some((
+            host,
+            view.facts(host)?.disks.get(&view.specs[host].data_dir)?,
+        ))
+    };
+    let disks: Vec<_> = hosts.iter().copied().filter_map(disk_of).collect();
+    let least = disks.iter().map(|(_, disk)| disk.available).min()?;
+    let mounts: Vec<_> = disks
+        .iter()
+        .map(|(host, disk)| (*host, &*disk.mount))
+        .collect();
+    let text = format!(
+        "warning: space is short on {} ({} free)",
+        crate::plan::host_list(&hosts),
+        runbook_model::units::bytes(least)
+    );
+    Some(Entry {
+        details: vec![kept::DELETE_HELP.to_owned()],
+        quoted: kept::size_table(&mounts, view)? + "\n",
+        ..Entry::new(Tone::Warn, text)
+    })
 }
 
 /// The index of the most up-to-date member. The others lag behind it.

@@ -14,6 +14,7 @@ pub mod copy_list;
 mod evidence;
 pub mod found;
 pub mod found_data;
+pub mod kept;
 pub mod loss;
 pub mod moments;
 pub mod reading;

@@ -4,6 +4,7 @@ use super::Verdict;
 use super::check::{CheckResult, combine, holds, why_unknown};
 use super::members::{serving, silent};
 use super::needs::disk_path;
+use crate::data::kept;
 use crate::host::HostName;
 use crate::units;
 use crate::view::View;
@@ -14,17 +15,21 @@ const WAL_FILE: u64 = 64 << 20;
 pub(super) fn free(hosts: &[HostName], bytes: u64, path: Option<&str>, view: &View) -> Verdict {
     let mut least = None;
     let mut results = Vec::new();
+    let mut short = Vec::new();
     for host in hosts {
         let disk = disk_path(host, path, &view.specs)
             .and_then(|path| view.facts(host).and_then(|facts| facts.disks.get(path)));
         results.push(match disk {
             None => CheckResult::unknown(why_unknown(host, view)),
-            Some(disk) if disk.available < bytes => CheckResult::Failed(format!(
-                "`{host}` has {} free on {}, {} needed",
-                units::bytes(disk.available),
-                disk.mount,
-                units::bytes(bytes)
-            )),
+            Some(disk) if disk.available < bytes => {
+                short.push((host, disk.mount.as_str()));
+                CheckResult::Failed(format!(
+                    "`{host}` has {} free on {}, {} needed",
+                    units::bytes(disk.available),
+                    disk.mount,
+                    units::bytes(bytes)
+                ))
+            }
             Some(disk) => {
                 least = Some(least.unwrap_or(u64::MAX).min(disk.available));
                 CheckResult::Passed
@@ -40,14 +45,26 @@ pub(super) fn free(hosts: &[HostName], bytes: u64, path: Option<&str>, view: &Vi
             )),
             None => holds(observed),
         },
-        other => other,
+        other => with_old_data(other, &short, view),
+    }
+}
+
+/// Old data directories are the likeliest reason why these file systems are `short` of space.
+fn with_old_data(verdict: Verdict, short: &[(&HostName, &str)], view: &View) -> Verdict {
+    match (verdict, kept::size_table(short, view)) {
+        (Verdict::Violated { observed, .. }, Some(table)) => Verdict::Violated {
+            observed: format!("{observed}\n{table}"),
+            help: Some(kept::DELETE_HELP.to_owned()),
+        },
+        (verdict, _) => verdict,
     }
 }
 
 /// Defragmenting writes the data in use into a second file. The member stops if there is no space
 /// for its WAL meanwhile.
 pub(super) fn room_to_defragment(members: &[HostName], view: &View) -> Verdict {
-    let check = |host: &HostName| {
+    let mut short = Vec::new();
+    let check = |host| {
         let Some(status) = serving(host, view) else {
             return silent(host, view);
         };
@@ -61,17 +78,18 @@ pub(super) fn room_to_defragment(members: &[HostName], view: &View) -> Verdict {
         let needed = in_use.saturating_add(WAL_FILE);
         match disk {
             None => CheckResult::unknown(why_unknown(host, view)),
-            Some(disk) if disk.available < needed => CheckResult::Failed(format!(
-                "`{host}` has {} free on {}, and needs {} for a second database file next to its WAL",
-                units::bytes(disk.available),
-                disk.mount,
-                units::bytes(needed)
-            )),
+            Some(disk) if disk.available < needed => {
+                short.push((host, disk.mount.as_str()));
+                CheckResult::Failed(format!(
+                    "`{host}` has {} free on {}, and needs {} for a second database file next to its WAL",
+                    units::bytes(disk.available),
+                    disk.mount,
+                    units::bytes(needed)
+                ))
+            }
             Some(_) => CheckResult::Passed,
         }
     };
-    combine(
-        members.iter().map(check).collect(),
-        "members have enough space",
-    )
+    let results = members.iter().map(check).collect();
+    with_old_data(combine(results, "members have enough space"), &short, view)
 }

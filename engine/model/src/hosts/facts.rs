@@ -587,6 +587,9 @@ pub struct DataDirFacts {
     pub origin: Option<DataDirOrigin>,
     /// Old data directories that runs moved away, newest first.
     pub aside: Vec<String>,
+    /// The bytes that each of them uses.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub aside_bytes: BTreeMap<String, u64>,
     /// The results that the trial restores of interrupted runs have left.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub old_trials: BTreeSet<String>,

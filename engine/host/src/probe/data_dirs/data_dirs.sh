@@ -3,7 +3,8 @@
 # data_dir INDEX PATH
 # Frames: `used INDEX BYTES`; `data-dir INDEX HAS_MEMBER IS_EMPTY`, with its owner and its real path on a
 # line each; `unreadable-dir INDEX`; `locked-dir INDEX`; `origin INDEX MODIFIED`, with the receipt of a restore;
-# `old-trial INDEX`, with a path; `aside INDEX`, with `MODIFIED PATH` and a NUL for each old directory.
+# `old-trial INDEX`, with a path; `aside INDEX`, with `MODIFIED PATH` and a NUL for each old directory;
+# `aside-sizes INDEX`, with its bytes, a tab, its path and a NUL for each.
 data_dir() {
   member=0
   if [ -d "$2" ]; then
@@ -45,6 +46,8 @@ data_dir() {
   if [ $# -gt 0 ]; then
     frame aside "$index"
     stat --printf='%Y %n\0' -- "$@"
+    frame aside-sizes "$index"
+    du -0sx -B1 -- "$@" 2>/dev/null || true
   fi
 }
 

@@ -37,8 +37,8 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
             let [has_keys] = frame.arguments();
             answers.facts.has_v2_keys = has_keys.number::<u8>().map(|found| found == 1);
         }
-        "used" | "data-dir" | "origin" | "aside" | "old-trial" | "unreadable-dir"
-        | "shared-dir" | "locked-dir" | "mounts-within" | "missing-mount" => {
+        "used" | "data-dir" | "origin" | "aside" | "aside-sizes" | "old-trial"
+        | "unreadable-dir" | "shared-dir" | "locked-dir" | "mounts-within" | "missing-mount" => {
             answers.read_data_dir(frame)
         }
         _ => {}
@@ -92,6 +92,14 @@ impl ProbeAnswers<'_> {
                 }
             }
             "missing-mount" => facts.missing_mount = Some(escape_line(&frame.payload)),
+            "aside-sizes" => {
+                let size = |entry: &str| {
+                    let (bytes, path) = entry.split_once('\t')?;
+                    Some((path.to_owned(), bytes.parse().ok()?))
+                };
+                let text = String::from_utf8_lossy(&frame.payload);
+                facts.aside_bytes = text.split('\0').filter_map(size).collect();
+            }
             _ => facts.aside = newest_first(&frame.payload),
         }
     }
