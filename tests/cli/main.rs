@@ -97,3 +97,4 @@ mod unreadable;
 mod values;
 mod verbose;
 mod versions;
+mod way_back;

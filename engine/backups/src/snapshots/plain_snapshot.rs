@@ -111,6 +111,21 @@ impl PlainSnapshot {
             .search(path, || Search::new(path, keys).in_tree(tree))
     }
 
+    /// Makes this the snapshot that [`Self::open`] finds at `path`. It was made from `origin`.
+    ///
+    /// # Errors
+    /// If this command has already failed to find one there.
+    pub fn found_at(
+        self,
+        path: &Path,
+        origin: &Path,
+        keys: &BackupKeys,
+    ) -> Result<(), BackupError> {
+        let origin = origin.to_owned();
+        let found = keys.memory.search(path, || Ok(Self { origin, ..self }));
+        found.map(drop)
+    }
+
     fn find_here(path: &Path, keys: &BackupKeys) -> Result<Self, BackupError> {
         keys.memory.search(path, || {
             let found = Search::new(path, keys).in_tree(&(Arc::new(LocalTree) as _))?;

@@ -1,12 +1,15 @@
 //! `runbook rollback`.
 
 use clap::Args;
-use runbook_operations::context::Context;
+use runbook_operations::context::{Context, exit};
 use runbook_operations::run::history::with_earlier_run;
 use runbook_operations::run::resume::roll_back;
+use runbook_operations::run::way_back::instead_of_rollback;
+use runbook_report::screen::Screen;
 
 use super::CommandResult;
 use crate::args::RunArgs;
+use crate::ui::output::{print_failure, stderr_style};
 
 #[derive(Args, Clone, Debug)]
 pub struct RollbackArgs {
@@ -18,6 +21,22 @@ pub struct RollbackArgs {
 }
 
 pub fn run(args: &RollbackArgs, context: &Context) -> CommandResult {
+    let failure = match roll_back_or_preview(args, context) {
+        Err(failure) if failure.code == exit::REFUSED => failure,
+        result => return result,
+    };
+    let Some(steps) = instead_of_rollback(&args.run.request(context)?, context) else {
+        return Err(failure);
+    };
+
+    let code = print_failure(&failure);
+    let mut screen = Screen::new(stderr_style(), false);
+    *screen.steps_mut() = steps;
+    eprint!("\n{}", screen.advice());
+    Ok(code)
+}
+
+fn roll_back_or_preview(args: &RollbackArgs, context: &Context) -> CommandResult {
     if args.dry_run {
         return super::resume::dry_run(&args.run, true, context);
     }

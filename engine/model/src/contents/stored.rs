@@ -272,7 +272,7 @@ impl StoredLog {
     }
 
     /// None if the log doesn't cover the entry's index.
-    pub(crate) fn has(&self, write: LoggedWrite) -> Option<bool> {
+    pub fn has(&self, write: LoggedWrite) -> Option<bool> {
         let is_covered = self.base_index < write.index && write.index <= self.last_index;
         is_covered.then(|| self.writes_after(write.index - 1).first() == Some(&write))
     }

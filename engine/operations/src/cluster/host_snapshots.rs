@@ -6,6 +6,8 @@ use runbook_model::host::HostName;
 use runbook_model::snapshot_name::{HostPath, SnapshotName};
 use runbook_report::text::escape;
 
+use super::observe::{Inquiry, observe_members};
+use super::old_directory;
 use super::open::{Cluster, Target};
 use crate::context::{Context, Failure};
 use crate::inputs::inventories;
@@ -16,6 +18,7 @@ pub(crate) async fn fetch(
     path: &SnapshotName,
     keys: &BackupKeys,
     inventory: &Inventory,
+    group: &str,
     options: &ConnectionOptions,
     context: &Context,
 ) -> Result<(), Failure> {
@@ -25,6 +28,19 @@ pub(crate) async fn fetch(
     let hosts = [find_host(on_host, inventory, options)?];
     let world = Cluster::open(Target::hosts(inventory, &hosts), options, context)?.world;
     let [host] = hosts;
+
+    let members = inventory.hosts_of(group).unwrap_or_default();
+    let is_new = keys.memory.searched(on_host.to_string().as_ref()).is_none();
+    if is_new && members.contains(&host) && world.is_data_directory(&host, &on_host.path).await {
+        let mut inventory = inventory.clone();
+        let inquiry = Inquiry::default();
+        let observing = observe_members(&members, group, options, &mut inventory, inquiry, context);
+        let (view, world) = Box::pin(observing).await?;
+        Box::pin(old_directory::fetch(
+            on_host, &host, &view, &world, keys, context,
+        ))
+        .await?;
+    }
     world.fetch_snapshot(host, on_host, keys.clone()).await?;
     Ok(())
 }
@@ -37,7 +53,10 @@ pub fn fetch_for_cluster(
     context: &Context,
 ) -> Result<(), Failure> {
     let inventory = inventories::read(&cluster.inventory, context)?;
-    context.block_on(fetch(path, keys, &inventory, &cluster.connection, context))
+    let ClusterRequest {
+        group, connection, ..
+    } = cluster;
+    context.block_on(fetch(path, keys, &inventory, group, connection, context))
 }
 
 fn find_host(

@@ -12,6 +12,7 @@ pub(crate) mod machines;
 pub(crate) mod name_on_hosts;
 pub(crate) mod named_snapshot;
 pub mod observe;
+mod old_directory;
 pub(crate) mod open;
 pub(crate) mod passwords;
 #[cfg(test)]

@@ -52,7 +52,10 @@ pub(crate) async fn read(
     }
     let (path, keys) = (with_host_name(&name, view), world.backup_keys());
     let inventory = inventories::read(&cluster.inventory, context)?;
-    host_snapshots::fetch(&path, keys, &inventory, &cluster.connection, context).await?;
+    let ClusterRequest {
+        group, connection, ..
+    } = cluster;
+    host_snapshots::fetch(&path, keys, &inventory, group, connection, context).await?;
     let facts = world.snapshot(&path, None).await;
     keys.memory
         .searched(Path::new(path.as_str()))

@@ -32,7 +32,7 @@ use crate::inputs::command_line::request_command;
 use crate::inputs::inventories::{
     group_hosts, is_list, matching_hosts, overrides, read, warn_about_hosts,
 };
-use crate::inputs::request::{ClusterRequest, InventoryRequest, RunbookRequest};
+use crate::inputs::request::{ClusterRequest, ConnectionOptions, InventoryRequest, RunbookRequest};
 use crate::inputs::runbooks::read_with_hooks;
 use crate::inputs::{backups, inventories};
 
@@ -208,7 +208,12 @@ async fn observe_hosts(
     warn_about_hosts(&inventory, &hosts, &request.connection, context);
     let mut backups = Vec::new();
     loop {
-        let (mut view, world) = observe_members(&cluster, &mut inventory, inquiry, context).await?;
+        let hosts = chosen_hosts(&cluster, &inventory)?;
+        let ClusterRequest {
+            group, connection, ..
+        } = &cluster;
+        let (mut view, world) =
+            observe_members(&hosts, group, connection, &mut inventory, inquiry, context).await?;
         view.has_final_hosts = wanted == Hosts::Listed;
         let shows_settings = |host| match view.runtime(host).and_then(Runtime::reported_settings) {
             // No further pods are looked for. A run also compares the list with their StatefulSet.
@@ -355,16 +360,17 @@ fn chosen_hosts(request: &ClusterRequest, inventory: &Inventory) -> Result<Vec<H
 }
 
 /// Observes the members as they are installed on their hosts.
-async fn observe_members(
-    request: &ClusterRequest,
+pub(super) async fn observe_members(
+    hosts: &[HostName],
+    group: &str,
+    connection: &ConnectionOptions,
     inventory: &mut Inventory,
     inquiry: Inquiry,
     context: &Context,
 ) -> Result<(View, Arc<RealWorld>), Failure> {
-    let hosts = chosen_hosts(request, inventory)?;
     let members = |inventory: &Inventory| -> Result<BTreeMap<_, _>, Failure> {
         let specs = inventory
-            .members_of(&request.group, &overrides(&request.connection))
+            .members_of(group, &overrides(connection))
             .map_err(|errors| Failure::all(exit::BAD_INPUT, errors.into_problems()))?;
         let specs = specs.into_iter().filter(|spec| hosts.contains(&spec.host));
         Ok(specs.map(|spec| (spec.host.clone(), spec)).collect())
@@ -372,19 +378,19 @@ async fn observe_members(
     let mut specs = members(inventory)?;
 
     // Invalid settings for backups are reported by the commands that need backups.
-    let settings = inventory.backup_settings(&hosts);
+    let settings = inventory.backup_settings(hosts);
     let keys = settings.map_or_else(
         |_| BackupKeys::default(),
         |found| backups::keys(&found, context),
     );
     let target = Target {
         inventory,
-        hosts: &hosts,
+        hosts,
         members: specs.clone(),
         needs_login: true,
         backup_keys: keys,
     };
-    let mut world = Cluster::open(target, &request.connection, context)?.world;
+    let mut world = Cluster::open(target, connection, context)?.world;
     let mut discovery = Discovery::default();
     // By client URL: a later round may find a member at another one.
     let mut sampled = BTreeMap::new();
@@ -393,7 +399,7 @@ async fn observe_members(
         needs
             .vitals
             .retain(|host| !sampled.contains_key(&(host.clone(), specs[host].client_url())));
-        let mut view = observe(&world, &needs, &specs, request.connection.forks).await;
+        let mut view = observe(&world, &needs, &specs, connection.forks).await;
         for (host, spec) in &specs {
             let key = (host.clone(), spec.client_url());
             sampled.extend(view.vitals.remove(host).map(|vitals| (key.clone(), vitals)));
@@ -405,7 +411,7 @@ async fn observe_members(
         }
         let Some(installed) = discovery.learn(&view, &mut world, context).await else {
             inventory
-                .check_set_aside(&view, &overrides(&request.connection), false)
+                .check_set_aside(&view, &overrides(connection), false)
                 .map_err(inventories::failure)?;
             context.cluster.backups.set_machines(view.machines());
             return Ok((view, world));

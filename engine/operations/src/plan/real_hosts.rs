@@ -261,7 +261,9 @@ impl<'a> RealHosts<'a> {
             .cloned()
             .chain(of_keys)
         {
-            host_snapshots::fetch(&path, keys, inventory, self.options, self.context).await?;
+            let group = prepared.group();
+            host_snapshots::fetch(&path, keys, inventory, group, self.options, self.context)
+                .await?;
         }
         let host_lines = hosts.iter().filter_map(|host| {
             let place = inventory.location_of(host).filter(|at| at.has_text())?;

@@ -25,3 +25,4 @@ pub mod supervise;
 mod takeover;
 pub mod unlock;
 mod waiting;
+pub mod way_back;

@@ -371,6 +371,7 @@ fn remaining(records: &[Record], tracker: &Tracker, plan: &Plan, flags: &str) ->
             .iter()
             .map(|task| LabeledValue::new("to do", task)),
     );
+    remaining.extend(steps.choices.iter().map(|one| command("choice", one)));
     remaining.extend(steps.next.iter().map(|one| command(one.label(), one)));
     remaining
 }

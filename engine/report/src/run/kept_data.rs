@@ -1,6 +1,6 @@
 //! Where a run has left old data.
 
-use runbook_model::action::{Outcome, Resource};
+use runbook_model::action::{Action, Outcome, Resource};
 use runbook_model::host::HostName;
 use runbook_model::plan::{HostWork, PlanStep};
 
@@ -11,6 +11,21 @@ use crate::plan::{host_list, with_host_placeholder};
 pub(crate) fn kept_data(tracker: &Tracker) -> Vec<String> {
     let steps = tracker.plan.iter().flat_map(|plan| plan.steps());
     steps.flat_map(|step| kept_by_step(tracker, step)).collect()
+}
+
+/// Where the host has reported that its member's old data directory is.
+pub(super) fn kept_data_dir<'t>(tracker: &'t Tracker, host: &HostName) -> Option<&'t str> {
+    let plan = tracker.plan.as_deref()?;
+    let own = &plan.members.get(host)?.data_dir;
+    plan.steps().find_map(|step| {
+        let view = tracker.steps.get(&step.number)?.hosts.get(host)?;
+        let work = step.work.iter().find(|work| work.host == *host)?;
+        let at = work.actions.iter().position(|planned| {
+            matches!(&planned.action, Action::ArchiveDataDir { data_dir, .. } if data_dir == own)
+        })?;
+        let path = view.kept.get(&at)?;
+        view.undo.is_none().then_some(path.as_str())
+    })
 }
 
 fn kept_by_step(tracker: &Tracker, step: &PlanStep) -> Vec<String> {

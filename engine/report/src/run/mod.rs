@@ -16,6 +16,7 @@ mod step_status;
 mod summary;
 mod tracker;
 mod waiting;
+mod way_back;
 
 pub use availability::Availability;
 pub use details::{Details, Verbosity};
@@ -31,6 +32,7 @@ pub(crate) use step_status::{StepStatus, host_results, host_status};
 pub use summary::summary;
 pub use tracker::{FailedGuard, GuardTable, HostView, StepView, Tracker};
 pub use waiting::still_waiting;
+pub use way_back::way_back;
 
 use runbook_model::event::{Event, Record};
 

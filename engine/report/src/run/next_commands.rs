@@ -17,6 +17,7 @@ use runbook_model::reasons::StopReason;
 
 use super::follow_up::removed_members;
 use super::tracker::Tracker;
+use super::way_back::way_back;
 
 /// `flags` are the options of the commands that continue the run.
 pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextSteps {
@@ -49,9 +50,15 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
         _ if end.is_declined() => NextSteps::default(),
         // The reason of a refusal says what to do.
         RunEnd::Refused { .. } => NextSteps::default(),
-        // A repair goes on by itself.
-        RunEnd::Done { .. } if tracker.is_brief => NextSteps::default(),
-        RunEnd::Done { .. } => rejoin_pods(plan, cluster),
+        RunEnd::Done { .. } => {
+            let mut steps = NextSteps::default();
+            // A repair goes on by itself.
+            if !tracker.is_brief {
+                steps = rejoin_pods(plan, cluster);
+            }
+            steps.choices.extend(way_back(tracker, cluster));
+            steps
+        }
         RunEnd::Failed { .. } if plan.is_backup() => after_failed_backup(cluster, &hint),
         RunEnd::Failed { .. } => match &tracker.why_not_resume {
             Some(why) => instead_of_resume(command(UNLOCK), why),

@@ -94,6 +94,7 @@ impl RunFiles<'_> {
             let Reconnection {
                 world,
                 inventory,
+                group,
                 connection,
                 ..
             } = self.hosts;
@@ -102,6 +103,7 @@ impl RunFiles<'_> {
                 &name,
                 world.backup_keys(),
                 inventory,
+                group,
                 connection,
                 self.context,
             )

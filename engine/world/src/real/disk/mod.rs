@@ -4,6 +4,7 @@ pub(super) mod disk_blocks;
 pub(super) mod disk_error;
 pub(super) mod disk_files;
 pub(super) mod fetched_databases;
+mod old_directory;
 pub(super) mod reading;
 pub(super) mod replay;
 pub(super) mod replayer;
