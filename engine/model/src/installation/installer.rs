@@ -65,17 +65,44 @@ impl Installer {
     }
 
     /// Which of its commands undoes a change of settings, and how to prevent that.
-    pub fn advice(self) -> &'static str {
+    pub const fn advice(self) -> &'static str {
         match self {
             Self::Kubeadm => {
-                "`kubeadm upgrade` writes the manifest again: put changed settings into `etcd.local.extraArgs`, too"
+                "`kubeadm upgrade` writes the manifest again: make the same change in `etcd.local.extraArgs`, in the ConfigMap kubeadm-config"
             }
             Self::Kubespray => {
-                "kubespray's `cluster.yml` writes the settings again: put changed ones into its inventory, too"
+                "kubespray's `cluster.yml` writes the settings again: make the same change in `etcd_extra_vars`, in its inventory"
             }
             Self::Kubeasz => {
-                "kubeasz's `ezctl setup` writes the unit again: put changed settings into its `etcd.service.j2`, too"
+                "kubeasz's `ezctl setup` writes the unit again: make the same change in its `etcd.service.j2`"
             }
+        }
+    }
+
+    /// The same for one flag. The usual place is wrong for two kinds: a tool mounts or creates only the
+    /// data directory that it knows of, and it gives its extra settings to all members alike.
+    pub fn advice_for(self, flag: &str) -> &'static str {
+        const OF_ONE_MEMBER: [&str; 5] = [
+            "name",
+            "advertise-client-urls",
+            "initial-advertise-peer-urls",
+            "listen-client-urls",
+            "listen-peer-urls",
+        ];
+        match self {
+            Self::Kubeadm if flag == "data-dir" => {
+                "before the next `kubeadm upgrade`, set `etcd.local.dataDir` in the ConfigMap kubeadm-config to the new directory; otherwise, the member starts without its data"
+            }
+            Self::Kubespray if flag == "data-dir" => {
+                "before kubespray runs again, set `etcd_data_dir` in its inventory to the new directory; otherwise, the member starts without its data"
+            }
+            Self::Kubeadm if OF_ONE_MEMBER.contains(&flag) => {
+                "`kubeadm upgrade` writes the manifest again, with its default ports on the node's API address: to keep other URLs, give it a patch of each node's manifest with `--patches`"
+            }
+            Self::Kubespray if OF_ONE_MEMBER.contains(&flag) => {
+                "kubespray's `cluster.yml` writes the settings again: put each member's new URLs into that host's own `etcd_extra_vars`"
+            }
+            Self::Kubeadm | Self::Kubespray | Self::Kubeasz => self.advice(),
         }
     }
 }
@@ -87,5 +114,17 @@ impl fmt::Display for Installer {
             Self::Kubespray => "kubespray",
             Self::Kubeasz => "kubeasz",
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Installer::Kubeadm;
+
+    #[test]
+    fn only_shared_settings_go_into_kubeadms_extra_arguments() {
+        let flags = ["quota-backend-bytes", "data-dir", "listen-peer-urls"];
+        let is_extra = flags.map(|flag| Kubeadm.advice_for(flag).contains("extraArgs"));
+        assert_eq!(is_extra, [true, false, false]);
     }
 }

@@ -210,7 +210,7 @@ fn change_settings(context: &VerbContext<'_>, spec: &MemberSpec, to: &str) -> Pl
         context
             .installation(spec)
             .tool()
-            .map(|tool| tool.advice().to_owned()),
+            .map(|tool| tool.advice_for("data-dir").to_owned()),
     );
     Ok(work)
 }

@@ -1,7 +1,7 @@
 //! Changes single settings of a member. Everything else in its files stays as it is.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_etcd::{Format, NextStart, Settings, SettingsFile, flag_of, spelling, variable_of};
 use runbook_model::effects;
@@ -142,7 +142,9 @@ fn change_theirs(context: &VerbContext<'_>, spec: &MemberSpec, edits: Edits) -> 
     let new = Vec::from_iter(new.filter(|(flag, _)| {
         flag == "feature-gates" || edits.iter().all(|(edited, _)| edited != flag)
     }));
-    let (mut changed, mut installer) = (BTreeMap::new(), None);
+    let installer = context.installation(spec).tool();
+    let mut advice = BTreeSet::new();
+    let mut changed = BTreeMap::new();
     let mut details = Vec::new();
     for (flag, value) in old.chain(edits).chain(new) {
         if next.settings.get(&flag) == value.as_deref() {
@@ -151,7 +153,7 @@ fn change_theirs(context: &VerbContext<'_>, spec: &MemberSpec, edits: Edits) -> 
         // etcd reads these only while a member has no data.
         let is_for_first_start = flag.starts_with("initial-cluster");
         if !is_for_first_start {
-            installer = context.installation(spec).tool();
+            advice.extend(installer.map(|tool| tool.advice_for(&flag)));
         }
         let files = match &value {
             Some(value) => next.set(&flag, value, &texts).map(|file| vec![file]),
@@ -174,9 +176,9 @@ fn change_theirs(context: &VerbContext<'_>, spec: &MemberSpec, edits: Edits) -> 
     }
     let mut work = edit(context, spec, changed.into_values().collect())?;
     work.details.append(&mut details);
-    let installer = installer.filter(|_| !work.actions.is_empty());
-    work.notes
-        .extend(installer.map(|tool| tool.advice().to_owned()));
+    if !work.actions.is_empty() {
+        work.notes.extend(advice.into_iter().map(str::to_owned));
+    }
     Ok(work)
 }
 
