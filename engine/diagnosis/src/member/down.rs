@@ -28,9 +28,11 @@ impl Member<'_> {
                 .and_then(|dir| dir.aside.first())
                 .filter(|dir| self.view.directory_copy(&self.spec.host, dir).is_none());
             let summary = format!("down: it has no data in {}", self.spec.data_dir);
-            return Finding::new(Cause::NoData, summary).clearly_shown_by(
-                moved.map(|dir| format!("{dir} may hold earlier data; to use it, move it back")),
-            );
+            let host = &self.spec.host;
+            let hint = moved.map(|dir| {
+                format!("an earlier run has kept older data; `-e snapshot={host}:{dir}` uses it")
+            });
+            return Finding::new(Cause::NoData, summary).clearly_shown_by(hint);
         }
         self.failed_start(facts)
     }
