@@ -101,3 +101,20 @@ fn a_directory_with_a_corrupt_wal_is_refused() {
     assert!(text.contains("its WAL is corrupt"), "{text}");
     assert_eq!(count(&cluster, "after"), 1);
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn status_leads_to_a_kept_directory_if_the_member_has_no_data() {
+    let cluster = deployed(1, "");
+    ends_with(0, &cluster, "exec backup");
+    put(&cluster, "late", 5);
+    ends_with(0, &cluster, RESTORE);
+    let source = format!("-e snapshot=etcd1:{}", kept(&cluster, 1).display());
+    cluster.kill(1);
+    fs::remove_dir_all(file(&cluster, 1, "")).unwrap();
+
+    let status = ends_with(3, &cluster, "status");
+    assert!(status.contains(&source), "{status}");
+    ends_with(0, &cluster, &format!("repair --yes {source}"));
+    assert_eq!(count(&cluster, "late"), 5);
+}

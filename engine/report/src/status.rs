@@ -70,7 +70,6 @@ pub(crate) fn side_notes(view: &View, has_room: bool) -> Vec<Entry> {
         notes.extend(certificates::explanations(view));
     }
     notes.extend(reported_errors(view));
-    notes.extend(old_data(view));
     notes.extend(versions::unfinished_changes(view));
     if has_room {
         notes.extend(versions::faults(view));
@@ -79,7 +78,7 @@ pub(crate) fn side_notes(view: &View, has_room: bool) -> Vec<Entry> {
 }
 
 /// The old data directories, where space is short.
-fn old_data(view: &View) -> Option<Entry> {
+pub(crate) fn old_data(view: &View) -> Option<Entry> {
     let hosts = kept::crowded_hosts(view);
     let disk_of = |host| {
         Some((

@@ -14,6 +14,14 @@ const EFFECT: &str = "only if the wrong data was restored: goes back to the old 
 /// reach its cluster.
 pub fn way_back(tracker: &Tracker, cluster: &str) -> Option<Suggestion> {
     let plan = tracker.plan.as_deref()?;
+    // Most pods have no shell that could read a directory while their members serve.
+    if plan
+        .members
+        .values()
+        .any(|spec| spec.platform().is_orchestrated())
+    {
+        return None;
+    }
     let given_up = plan.actions().find_map(|planned| match &planned.action {
         Action::RestoreDataDir { origin, .. } => origin.given_up.as_deref(),
         _ => None,

@@ -9,7 +9,7 @@ use super::causes::grouped;
 use super::state::State;
 use super::{Entry, Screen};
 use crate::review::Tone;
-use crate::status::{Advice, side_notes};
+use crate::status::{Advice, old_data, side_notes};
 use crate::style::Style;
 
 /// The recommended command, and two that lead to other outcomes.
@@ -94,6 +94,7 @@ impl Screen {
             self.warn(format!("warning: {}", group.line()), details);
         }
 
+        self.notes.extend(old_data(view));
         let disabled = disabled_units(view, findings);
         for same in disabled.chunk_by(|one, other| one.unit == other.unit) {
             let hosts: Vec<_> = same.iter().map(|spec| spec.host.as_str()).collect();
