@@ -505,3 +505,34 @@ fn verifying_no_backup_fails() {
     let output = sandbox.runbook(&["backups", "verify", "--all", "-i", "prod.inv"]);
     output.assert_stderr(10, &["there is no backup"]);
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn clusters_that_are_given_by_address_get_a_store_each() {
+    let clusters = [("first", deployed(1, "")), ("second", deployed(1, ""))];
+    let shared = Sandbox::new();
+    let runbook = |(host, cluster): &(&str, LocalCluster), command: &[&str]| {
+        let (dir, (client, peer)) = (cluster.sandbox.path().display(), cluster.ports[0]);
+        let variables = format!(
+            "ansible_connection=local etcd_address=127.0.0.1 etcd_service_manager=process \
+             etcd_name=etcd1 etcd_client_port={client} etcd_peer_port={peer} pki_dir={dir}/pki \
+             etcd_data_dir={dir}/e1/data etcd_config={dir}/e1/etcd.conf etcd_pki_dir={dir}/e1/pki"
+        );
+        let hosts = format!("{host},");
+        let output = shared.runbook(&[command, &["-i", &hosts, "-e", &variables]].concat());
+        output.assert_stderr(0, &[]);
+        output.stdout
+    };
+
+    for (count, cluster) in [(1, &clusters[0]), (1, &clusters[1]), (2, &clusters[0])] {
+        cluster.1.etcdctl(&["put", "key", "value"]);
+        runbook(cluster, &["exec", "backup"]);
+        let listed = runbook(cluster, &["backups", "--format", "json"]);
+        let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
+        assert_eq!(listed["backups"].as_array().unwrap().len(), count);
+    }
+    // The first cluster has the store that all releases use.
+    let stored = fs::read_dir(shared.path().join("backups/etcd")).unwrap();
+    let is_backup = |entry: &fs::DirEntry| entry.path().join("manifest.json").exists();
+    assert_eq!(stored.flatten().filter(is_backup).count(), 2);
+}

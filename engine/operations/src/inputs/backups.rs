@@ -12,11 +12,11 @@ use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_run::RunState;
 
 use super::backup_records::last_encrypted_store;
-use super::inventories;
 use super::inventories::{absolute_inventory, connections, group_hosts, overrides};
 use super::places::Places;
 use super::request::{ClusterRequest, ConnectionOptions};
 use super::stored_runs::runs_dir;
+use super::{address_store, inventories};
 use crate::context::{Context, Failure, exit};
 
 /// The backups of a group's members, and their settings; none if the group has no hosts. `sources`
@@ -38,6 +38,7 @@ pub fn of_group(
     let spec = inventory.member_spec(first, group, &overrides(options));
     let spec = spec.map_err(bad_input)?;
     let connections = connections(inventory, &hosts, options)?;
+    let addresses: Vec<_> = connections.into_values().map(|c| c.address).collect();
     let store = match &settings.store {
         Some(url) if is_url(url) => Store::new(url),
         Some(dir) => match directory_source(sources, dir) {
@@ -46,7 +47,11 @@ pub fn of_group(
         },
         None => {
             let root = Places::of(inventory, group).map(|places| places.backups);
-            Store::new(root.unwrap_or_default().join(&spec.cluster))
+            let root = root.unwrap_or_default();
+            Store::new(match inventory_paths(inventory) {
+                Some(_) => root.join(&spec.cluster),
+                None => address_store::choose(&root, &spec.cluster, &addresses),
+            })
         }
     };
 
@@ -57,7 +62,7 @@ pub fn of_group(
     }
     let cluster = Cluster {
         name: inventory.backup_name(&spec).to_owned(),
-        hosts: connections.into_values().map(|c| c.address).collect(),
+        hosts: addresses,
         inventory: recorded_inventory(inventory, &keys),
     };
     keys.last_encrypted_store = last_encrypted_store(&cluster, context);

@@ -1,5 +1,6 @@
 //! Finds and reads what is on this machine: inventories, runbooks, files, backups and journals.
 
+mod address_store;
 pub mod ansible;
 pub(crate) mod backup_records;
 pub mod backups;
