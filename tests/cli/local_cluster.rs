@@ -117,18 +117,19 @@ impl LocalCluster {
     /// Writes values that can't be compressed.
     pub fn put_random_megabytes(&self, count: usize) {
         for n in 0..count {
-            let mut value = vec![0; 1_000_000];
-            let mut random = std::fs::File::open("/dev/urandom").unwrap();
-            std::io::Read::read_exact(&mut random, &mut value).unwrap();
-            self.sandbox.write("value", &value);
-            let value = std::fs::File::open(self.sandbox.path().join("value")).unwrap();
-            let output = self
-                .etcdctl_command(&["put", &format!("random{n}")])
-                .stdin(value)
-                .output()
-                .unwrap();
+            let output = self.put_random_megabyte(&format!("random{n}"));
             assert!(output.status.success(), "{output:?}");
         }
+    }
+
+    pub fn put_random_megabyte(&self, key: &str) -> Output {
+        let mut value = vec![0; 1_000_000];
+        let mut random = std::fs::File::open("/dev/urandom").unwrap();
+        std::io::Read::read_exact(&mut random, &mut value).unwrap();
+        self.sandbox.write("value", &value);
+        let value = std::fs::File::open(self.sandbox.path().join("value")).unwrap();
+        let mut put = self.etcdctl_command(&["put", key]);
+        put.stdin(value).output().unwrap()
     }
 
     fn etcdctl_once(&self, words: &[&str]) -> Output {

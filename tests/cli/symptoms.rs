@@ -171,3 +171,20 @@ fn a_refusal_has_the_authors_words_beside_the_fault() {
     assert!(text.contains("etcd3: stopped"), "{text}");
     assert!(text.contains("Ask the storage team first."), "{text}");
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn recover_nospace_frees_the_space_of_a_few_large_revisions() {
+    let cluster = crate::data::deployed(1, "etcd_quota_bytes=6000000\n");
+    // Each put of this key is a new revision of one megabyte.
+    let put = || cluster.put_random_megabyte("large").status.success();
+    let is_full = (0..30).any(|_| !put());
+    assert!(is_full && cluster.etcdctl(&["alarm", "list"]).contains("NOSPACE"));
+
+    cluster.succeeds(&["exec", "recover-nospace", "-i", "1.inv", "--yes"]);
+    let status = cluster.etcdctl(&["endpoint", "status", "-w", "json"]);
+    let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    let size = status[0]["Status"]["dbSize"].as_u64().unwrap();
+    assert!(size < 3_000_000, "{size} bytes are over half of the quota");
+    assert!(put());
+}

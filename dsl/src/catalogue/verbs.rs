@@ -1350,7 +1350,7 @@ pub static VERBS: &[VerbEntry] = &[
             "keep",
             "keep",
             INT,
-            "how many of the newest revisions to keep; by default 1,000, or none if the database would still fill nine tenths of its quota",
+            "how many of the newest revisions to keep; by default 1,000, or none if the database would still fill nine tenths of its quota, or half of it during a NOSPACE alarm",
         ))],
         effects: &[VerbEffect::DropsHistory],
         rules: VerbRules {

@@ -12,6 +12,7 @@ use runbook_model::hostless::{ADD_ITS_HOST, contact_with};
 use runbook_model::installation::next_settings;
 use runbook_model::plan::Change;
 use runbook_model::units;
+use runbook_model::view::View;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
 use crate::error::{PlanErrorKind, PlanResult, SpannedError, refuse_with_offer};
@@ -472,6 +473,17 @@ fn moves_leadership(context: &VerbContext<'_>, host: &HostName) -> bool {
     voters > 1 && status(context, host).is_some_and(is_leader)
 }
 
+/// The size above which `compact` also drops the newest revisions. A history that has raised the alarm
+/// must leave real room: etcd refuses a large write well below the quota, and would soon do so again.
+fn room_for_history(host: &HostName, status: &MemberStatus, view: &View) -> u64 {
+    let full = full_size(host, view);
+    if status.alarms.iter().any(|alarm| alarm.kind == "NOSPACE") {
+        view.quota(host).unwrap_or(full) / 2
+    } else {
+        full
+    }
+}
+
 pub(super) fn compact(context: &VerbContext<'_>) -> PlanResult<Work> {
     let asked = context.call.int("keep");
     let keep =
@@ -484,7 +496,7 @@ pub(super) fn compact(context: &VerbContext<'_>) -> PlanResult<Work> {
             .view
             .cluster
             .serving()
-            .map(|(host, _)| full_size(host, context.view))
+            .map(|(host, status)| room_for_history(host, status, context.view))
             .min(),
     };
     let revision = context

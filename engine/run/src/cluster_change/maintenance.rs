@@ -164,7 +164,11 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
             let free = u64::try_from(status.db_size - in_use).unwrap_or(0);
             free > 0 && free >= above
         };
-        if !is_worth_it(status.db_size_in_use) && !is_worth_it(self.freshest_in_use(&status).await?)
+        // During the alarm, no write updates the figure, so it may not show the last compaction.
+        let may_be_stale = above == 0 && status.alarms.iter().any(|alarm| alarm.kind == "NOSPACE");
+        if !may_be_stale
+            && !is_worth_it(status.db_size_in_use)
+            && !is_worth_it(self.freshest_in_use(&status).await?)
         {
             return Ok(false);
         }
