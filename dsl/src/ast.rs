@@ -145,8 +145,8 @@ pub enum Item {
     For(Node<String>, Node<Expr>, bool, Block<Item>),
     /// `confirm TEXT when CONDITION`.
     Confirm(Node<Expr>, Option<Node<Expr>>),
-    /// `irreversible TEXT`, and whether it also asks for confirmation.
-    Irreversible(Node<Expr>, bool),
+    /// `irreversible TEXT when CONDITION`, and whether it also asks for confirmation.
+    Irreversible(Node<Expr>, bool, Option<Node<Expr>>),
     /// `on failure { ... }`.
     OnFailure(Block<FailureLine>),
     /// `NAME(ARGUMENTS)`: a procedure call.

@@ -1,6 +1,6 @@
 //! Functions select hosts, read a file, or run a program.
 
-use super::arguments::{BYTES, PATH, PROGRAM, TEXT, VERSION, positional};
+use super::arguments::{BYTES, PATH, PROGRAM, TEXT, VERSION, VERSIONS, positional};
 use super::{Argument, ArgumentType, SimpleType, Type};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -63,6 +63,8 @@ pub enum Function {
     WithUnit,
     /// `version-path(TARGET, VERSION)`
     VersionPath,
+    /// `newer-minors(TARGET, VERSIONS)`
+    NewerMinors,
     /// `snapshot.inspect(PATH)`
     SnapshotInspect,
     /// `output("PROGRAM")`
@@ -338,6 +340,26 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         may_be_empty: false,
         doc: "the versions of etcd to install one after the other, one minor version at a time: the newest ones for which `etcd_archive` has an archive, or else the newest that this version of runbook knows",
         example: "let path = version-path(members, version)",
+    },
+    FunctionEntry {
+        function: Function::NewerMinors,
+        name: "newer-minors",
+        arguments: &[
+            positional(
+                "hosts",
+                ArgumentType::Target,
+                "the hosts of the members to compare",
+            ),
+            positional(
+                "versions",
+                VERSIONS,
+                "versions, as `version-path` lists them",
+            ),
+        ],
+        result: || Type::List(Box::new(Type::Version)),
+        may_be_empty: true,
+        doc: "those of the versions that are a minor upgrade for at least one of the members, and not only a patch release",
+        example: "let upgrades = newer-minors(members, version-path(members, version))",
     },
     FunctionEntry {
         function: Function::Lookup,

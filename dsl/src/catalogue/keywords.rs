@@ -196,7 +196,7 @@ pub static KEYWORDS: &[KeywordEntry] = &[
     KeywordEntry {
         name: "irreversible",
         places: &[Place::Runbook],
-        form: "irreversible [confirm] TEXT",
+        form: "irreversible [confirm] TEXT [when CONDITION]",
         doc: "The point of no return: what was done before it can't be undone afterwards. Someone must confirm it, here or in an earlier `confirm`.",
         example: "irreversible confirm \"Let clients write to {cluster} again?\"",
     },

@@ -322,18 +322,14 @@ impl Checker<'_> {
                 let prompt = text.clone();
                 out.push(self.only_when(when.as_ref(), Item::Confirm { prompt, span }, span));
             }
-            ast::Item::Irreversible(text, asks) => {
+            ast::Item::Irreversible(text, asks, when) => {
                 self.type_of(text, Evaluation::Once);
                 if *asks {
-                    out.push(Item::Confirm {
-                        prompt: text.clone(),
-                        span,
-                    });
+                    let prompt = text.clone();
+                    out.push(self.only_when(when.as_ref(), Item::Confirm { prompt, span }, span));
                 }
-                out.push(Item::Irreversible {
-                    prompt: text.clone(),
-                    span,
-                });
+                let prompt = text.clone();
+                out.push(self.only_when(when.as_ref(), Item::Irreversible { prompt, span }, span));
             }
             ast::Item::Outage(reason, block) if !in_outage => {
                 self.type_of(reason, Evaluation::Once);

@@ -68,12 +68,13 @@ impl FormatLine for Item {
                 printer.out.push_str(&format!("confirm {text}"));
                 write_when(printer, when.as_ref());
             }
-            Item::Irreversible(text, asks) => {
+            Item::Irreversible(text, asks, when) => {
                 let confirm = if *asks { "confirm " } else { "" };
                 let text = printer.expr(text);
                 printer
                     .out
                     .push_str(&format!("irreversible {confirm}{text}"));
+                write_when(printer, when.as_ref());
             }
             Item::OnFailure(block) => {
                 printer.out.push_str("on failure ");

@@ -468,8 +468,12 @@ impl ParseLine for Item {
                     .clone()
                     .into_inner()
                     .any(|p| p.as_rule() == Rule::kw_confirm);
-                let text = last(pair)?;
-                Some(Item::Irreversible(builder.text(text), asks))
+                let mut parts = pair.into_inner().skip_while(|p| {
+                    matches!(p.as_rule(), Rule::kw_irreversible | Rule::kw_confirm)
+                });
+                let text = builder.text(parts.next()?);
+                let when = builder.line_when(parts.next());
+                Some(Item::Irreversible(text, asks, when))
             }
             _ => builder.item(pair),
         }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use super::version_change::may_drop_v2;
 use super::{Guard, ReplacedFile};
 use crate::client_path::client_ports;
 use crate::cluster::MemberQuery;
-use crate::facts::{Endpoint, FileQuery, ProbeRequest, ServiceQuery};
+use crate::facts::{Endpoint, FileQuery, ProbeRequest, ServiceQuery, V2Query};
 use crate::host::{HostName, MemberSpec};
 use crate::snapshot::RestoredSnapshot;
 use crate::stored::DiskReading;
@@ -76,8 +77,11 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
             and_members(of_hosts_with(members, specs, tools_probe), members)
         }
         Guard::Upgradable { members, .. } | Guard::Downgradable { members, .. } => {
+            let drops_v2 =
+                matches!(guard, Guard::Upgradable { path, .. } if may_drop_v2(&path.versions));
             let probe = |spec: &MemberSpec| ProbeRequest {
                 services: vec![service(spec)],
+                v2_store: (drops_v2 && spec.platform().has_own_host()).then(|| V2Query::of(spec)),
                 ..tools_probe(spec)
             };
             and_members(of_hosts_with(members, specs, probe), members)

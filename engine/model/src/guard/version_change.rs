@@ -27,6 +27,9 @@ const OLDEST_DOWNGRADE: (u32, u32) = (3, 5);
 /// From this version on, a member that is also recorded as removed doesn't start.
 const REFUSES_REMOVED: (u32, u32) = (3, 6);
 
+/// The first minor version that doesn't start with keys of the v2 API.
+const WITHOUT_V2: (u32, u32) = (3, 6);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Direction {
     Up,
@@ -36,6 +39,13 @@ enum Direction {
 /// The members can be upgraded through these versions, one after the other.
 pub(super) fn upgradable(members: &[HostName], path: &[String], view: &View) -> Verdict {
     changeable(members, path, view, Direction::Up)
+}
+
+/// Whether one of these versions may be the first without the v2 API, so that `upgradable` has to know
+/// of v2 keys.
+pub(super) fn may_drop_v2(path: &[String]) -> bool {
+    let mut versions = path.iter().filter_map(|text| Version::parse(text));
+    versions.any(|version| version.series() == WITHOUT_V2)
 }
 
 /// The members can be downgraded through these versions, one after the other.
@@ -113,6 +123,7 @@ fn changeable(members: &[HostName], path: &[String], view: &View, way: Direction
         .or_else(|| change.unknown_version())
         .or_else(|| change.unsupported_step())
         .or_else(|| change.unfinished_change())
+        .or_else(|| change.v2_keys())
         .or_else(|| change.lost_settings())
         .or_else(|| change.not_installed());
     if let Some(verdict) = obstacle {
@@ -260,6 +271,29 @@ impl VersionChange<'_> {
             return None;
         }
         data_behind(self.statuses(), self.first.series())
+    }
+
+    /// Keys of the v2 API, if the path leaves the last version that has it. Where the files couldn't be
+    /// searched, `check-data` still checks them in the run.
+    fn v2_keys(&self) -> Option<Verdict> {
+        let drops_v2 = |(from, to): &(Version, Version)| {
+            from.series() < WITHOUT_V2 && to.series() >= WITHOUT_V2
+        };
+        let (_, to) = self.steps().find(drops_v2)?;
+        let hosts = self.members.iter().filter(|host| {
+            let facts = self.view.facts(host);
+            facts.is_some_and(|facts| facts.has_v2_keys == Some(true))
+        });
+        let hosts: Vec<_> = hosts.map(|host| format!("`{host}`")).collect();
+        (!hosts.is_empty()).then(|| {
+            violated_help(
+                format!(
+                    "etcd {to} doesn't start with keys of the v2 API, which are in the v2 store or the WAL on {}",
+                    list(&hosts)
+                ),
+                "delete the v2 data first: see \"Upgrade and downgrade etcd\" in the documentation",
+            )
+        })
     }
 
     /// Settings that a later version doesn't know, though an earlier one does. etcd ignores an

@@ -285,3 +285,13 @@ fn installed_version_must_not_damage_data() {
         .tools = Vec::new();
     assert!(matches!(check(&view), Verdict::Unknown { .. }));
 }
+
+#[test]
+fn v2_keys_only_block_a_path_that_leaves_3_5() {
+    let mut view = running("3.5.16");
+    let facts = view.hosts.get_mut(&host(2)).unwrap().as_mut().unwrap();
+    facts.has_v2_keys = Some(true);
+    let parts = ["3.6.17", "v2 API", "`etcd2`", "delete the v2 data"];
+    assert_refused(&upgrade(&view, "3.5.36 3.6.17 3.7.4"), &parts);
+    assert!(upgrade(&view, "3.5.36").holds());
+}

@@ -22,7 +22,7 @@ use crate::program::Givers;
 use crate::request::{Files, Request};
 use crate::secret::Secret;
 use crate::value::Value;
-use crate::version_path::version_path;
+use crate::version_path::{newer_minors, version_path};
 use crate::{aggregates, conditions, host_values, hosts, key_values, member, member_state, select};
 
 /// What the names in an expression refer to.
@@ -479,6 +479,9 @@ fn eval_call(scope: &EvalScope<'_>, name: &str, arguments: &[Node<Expr>]) -> Pla
     }
     match (Function::parse(name), arguments) {
         (Some(Function::Lookup), [values, key]) => return lookup(scope, values, key),
+        (Some(Function::NewerMinors), [members, versions]) => {
+            return newer_minors(scope, members, versions);
+        }
         (Some(Function::Count), [values]) => return aggregates::count(scope, values),
         (Some(Function::Max), [hosts, value]) => {
             return aggregates::max_or_min(scope, Ordering::Greater, hosts, value);

@@ -1,4 +1,4 @@
-//! The function `version-path`: the versions that a change of versions goes through.
+//! The functions `version-path` and `newer-minors`: the versions that a change of versions goes through.
 
 use std::collections::BTreeSet;
 
@@ -64,4 +64,34 @@ pub(crate) fn version_path(scope: &EvalScope<'_>, arguments: &[Node<Expr>]) -> P
     };
     let path = path.iter().map(|version| Value::Text(version.to_string()));
     Ok(Value::List(path.collect()))
+}
+
+/// Evaluates `newer-minors(members, versions)`. Members that don't answer are left to the guards.
+pub(crate) fn newer_minors(
+    scope: &EvalScope<'_>,
+    members: &Node<Expr>,
+    versions: &Node<Expr>,
+) -> PlanResult<Value> {
+    let members = eval_hosts(scope, members)?;
+    let mut versions = match eval(scope, versions)? {
+        unknown @ Value::Unknown(_) => return Ok(unknown),
+        Value::List(versions) => versions.to_vec(),
+        single => vec![single],
+    };
+    let Some(view) = scope.view else {
+        return Ok(Value::Unknown("the members' versions".to_owned()));
+    };
+
+    let serving = view.cluster.serving();
+    let oldest = serving
+        .filter(|(host, _)| members.contains(host))
+        .filter_map(|(_, status)| Version::parse(&status.version))
+        .min();
+    versions.retain(|version| {
+        let version = version.text().as_deref().and_then(Version::parse);
+        version
+            .zip(oldest)
+            .is_some_and(|(version, oldest)| version.series() > oldest.series())
+    });
+    Ok(Value::List(versions.into()))
 }

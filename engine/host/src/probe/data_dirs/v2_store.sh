@@ -25,10 +25,34 @@ v2_keys() {
   fi
   if [ "$v2_status" = 1 ]; then
     # A v2 request in protobuf: its method, then the length and the start of its path.
-    timeout 3 grep -q -a -z -E "$(printf '\022(\003PUT|\004POST)\032..?/1/')" -- "$@" 2>/dev/null
+    v2_request=$(printf '\022(\003PUT|\004POST)\032..?/1/')
+    timeout 3 grep -q -a -z -E "$v2_request" -- "$@" 2>/dev/null
     v2_status=$?
+    # The keys of writes up to the `.snap` file's index have been deleted since, or it would have them.
+    if [ "$v2_status" = 0 ] && v2_last_write "$v2_request" "$@" && [ "$V2_LAST" -le "$v2_index" ]; then v2_status=1; fi
   fi
   case $v2_status in 0) frame v2-keys 1 ;; 1) frame v2-keys 0 ;; esac
+}
+
+# v2_last_write PATTERN FILE...: sets V2_LAST to the raft index of the last entry that matches. An entry
+# has its type, which is a NUL byte, and then its term and its index, each as a tag and a varint.
+v2_last_write() {
+  v2_pattern=$1
+  shift
+  # shellcheck disable=SC2046 # one word for each byte
+  set -- $({ timeout 3 grep -h -a -z -E "$v2_pattern" -- "$@" || printf '\0x\0'; } 2>/dev/null | tail -z -n 1 | od -An -v -tu1 -N 24)
+  [ "${1-}" = 16 ] || return 1
+  shift
+  while [ "${1:-0}" -ge 128 ]; do shift; done
+  [ "${2-}" = 24 ] || return 1
+  shift 2
+  V2_LAST=0 v2_bits=0
+  for v2_byte; do
+    V2_LAST=$((V2_LAST + ((v2_byte & 127) << v2_bits)))
+    [ "$v2_byte" -ge 128 ] || return 0
+    v2_bits=$((v2_bits + 7))
+  done
+  return 1
 }
 
 # Sets V2_INDEX to the raft index in the name of a `.snap` or `.wal` file: HEX-INDEX.EXTENSION.
