@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -153,6 +154,17 @@ class Lab:
         rest = self.inside(RUNBOOK, "resume", "last", "--yes", "--format", "plain", stdin=subprocess.DEVNULL)
         rest.stdout, rest.stderr = r.stdout + rest.stdout, r.stderr + rest.stderr
         return rest
+
+    def follow_next(self, r):
+        """Pastes the command after `next:` until one succeeds."""
+        for _ in range(4):
+            recommended = re.findall(r"^next: runbook (.*)", r.stdout + r.stderr, re.MULTILINE)
+            if r.returncode == 0 or not recommended:
+                break
+            words = [word for word in shlex.split(recommended[-1]) if word != "--yes"]
+            r = self.inside(RUNBOOK, *words, "--yes", stdin=subprocess.DEVNULL)
+            r.all = r.stdout + r.stderr
+        return r
 
     def member(self, n):
         """The name of a member."""

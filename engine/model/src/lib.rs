@@ -56,9 +56,9 @@ pub use members::{
     skipped_writes, thresholds, vitals, votes, witnesses,
 };
 pub use plans::{
-    action, change, effects, final_changes, forecast, later_run, line, patch, plan, precondition,
-    program_values, saved_plan, secret, step_quorum, step_role, unstored_diffs,
+    action, change, effects, final_changes, forecast, later_run, line, patch, plan,
+    precondition, program_values, saved_plan, secret, step_quorum, step_role, unstored_diffs,
 };
-pub use records::{event, format, history, json, reasons};
+pub use records::{event, format, history, impasse, json, reasons};
 
 pub use runbook_etcd::version;

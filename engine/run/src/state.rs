@@ -7,6 +7,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::event::{Event, Record, RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
+use runbook_model::impasse::Headway;
 use runbook_model::inspection::Baseline;
 use runbook_model::key_restore::WrittenKeys;
 use runbook_model::plan::{Change, Plan, PlanItem, PlanStep};
@@ -54,6 +55,7 @@ pub struct RunState {
     pub left_behind: BTreeSet<HostName>,
     /// As last seen.
     pub quorum: Option<Quorum>,
+    pub headway: Headway,
     /// How the run ended; none: it is running or crashed.
     pub ended: Option<RunEnd>,
 }
@@ -332,6 +334,7 @@ impl RunState {
 
     /// Applies one event.
     pub fn apply(&mut self, event: &Event) {
+        self.headway.apply(event);
         match event {
             Event::RunStarted {
                 plan,

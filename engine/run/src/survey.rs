@@ -12,6 +12,7 @@ use runbook_model::format::Newer;
 use runbook_model::guard::Verdict;
 use runbook_model::history::{Overtaken, RunSummary, UnfinishedRun};
 use runbook_model::host::HostName;
+use runbook_model::impasse::Impasse;
 use runbook_model::plan::Plan;
 use runbook_model::view::View;
 use tokio::task::JoinSet;
@@ -237,6 +238,7 @@ pub async fn unfinished_run<W: Observe + ?Sized>(
     let hosts = survey.involved(journal.as_ref().and_then(|j| j.state.plan.as_deref()));
     let is_needless = is_needless(journal.as_ref(), view);
     let awaited = awaited_members(journal.as_ref());
+    let impasse = impasse(journal.as_ref(), view);
     let mut summary = journal.and_then(|journal| summarize(&journal.records));
     let cluster = summary
         .as_ref()
@@ -257,8 +259,22 @@ pub async fn unfinished_run<W: Observe + ?Sized>(
         overtaken,
         is_needless,
         awaited,
+        impasse,
         ..UnfinishedRun::default()
     })
+}
+
+/// None once the hosts that the run was missing respond again.
+fn impasse(journal: Option<&JournalCopy>, view: &View) -> Option<Impasse> {
+    let state = &journal?.state;
+    let (plan, end) = state.plan.as_deref().zip(state.ended.as_ref())?;
+    match state.headway.impasse(plan, end)? {
+        Impasse::Unreachable(mut hosts) => {
+            hosts.retain(|host| view.facts(host).is_none());
+            (!hosts.is_empty()).then_some(Impasse::Unreachable(hosts))
+        }
+        other => Some(other),
+    }
 }
 
 /// A rollback waits for no guard.
@@ -307,6 +323,7 @@ async fn stopped_run<W: Observe + ?Sized>(
             return Some(UnfinishedRun {
                 is_needless: is_needless(journal.as_ref(), view),
                 awaited: awaited_members(journal.as_ref()),
+                impasse: impasse(journal.as_ref(), view),
                 is_elsewhere: journal.is_none() && view.platform().uses_kubernetes_api(),
                 run: last.run.clone(),
                 summary: Some(last),

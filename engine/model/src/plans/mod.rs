@@ -13,6 +13,7 @@ pub mod patch;
 pub mod plan;
 pub mod precondition;
 pub mod program_values;
+mod repetition;
 pub mod saved_plan;
 pub mod secret;
 pub(crate) mod service_change;

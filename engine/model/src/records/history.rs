@@ -9,6 +9,7 @@ use crate::advice::{NextSteps, Suggestion};
 use crate::event::RunEnd;
 use crate::facts::LockFacts;
 use crate::host::HostName;
+use crate::impasse::Impasse;
 use crate::units::age;
 
 /// Seconds between two touches of a lock by the run that holds it.
@@ -105,6 +106,9 @@ pub struct UnfinishedRun {
     /// See [`crate::plan::Plan::awaited_with_own_data`]. Empty if its plan is unknown.
     #[serde(skip)]
     pub awaited: BTreeSet<HostName>,
+    /// Set if its last `resume` or `rollback` has made no progress, and the cause may still be there.
+    #[serde(skip)]
+    pub impasse: Option<Impasse>,
     /// The flags that make another command reach the same hosts.
     #[serde(skip)]
     pub flags: String,
@@ -203,6 +207,14 @@ impl UnfinishedRun {
         if is_running {
             return NextSteps::task("wait for that run")
                 .or(suggest(RESUME, "continues it, if its process has died"));
+        }
+        if let Some(impasse) = &self.impasse {
+            let command = |subcommand: Subcommand| subcommand.on(&self.flags).operand(&self.run);
+            let mut steps = impasse.next_steps(&command, summary.can_roll_back);
+            if steps.next.is_none() && steps.tasks.is_empty() {
+                steps.add_task("fix the cause of that run's failure");
+            }
+            return steps;
         }
         if matches!(summary.end, Some(RunEnd::Stuck { .. })) {
             return NextSteps::run(suggest(ROLLBACK, "tries the undo again")).or(self.unlock());

@@ -3,5 +3,6 @@
 pub mod event;
 pub mod format;
 pub mod history;
+pub mod impasse;
 pub mod json;
 pub mod reasons;

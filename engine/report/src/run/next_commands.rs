@@ -11,6 +11,7 @@ use runbook_model::backup_name::PendingBackup;
 use runbook_model::event::{RunEnd, StepEnd};
 use runbook_model::history::instead_of_resume;
 use runbook_model::host::ATTESTED_DEAD;
+use runbook_model::impasse::Impasse;
 use runbook_model::installation::BECOME_HELP;
 use runbook_model::plan::Plan;
 use runbook_model::reasons::StopReason;
@@ -21,6 +22,37 @@ use super::way_back::way_back;
 
 /// `flags` are the options of the commands that continue the run.
 pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextSteps {
+    // A failed backup, and a run that the diagnosis has found futile, are never advised to resume.
+    let has_own_advice = plan.is_backup() || tracker.why_not_resume.is_some();
+    match tracker.headway.impasse(plan, end) {
+        Some(impasse) if !has_own_advice => after_impasse(&impasse, tracker, plan, flags),
+        Some(_) | None => after_end(end, tracker, plan, flags),
+    }
+}
+
+fn after_impasse(impasse: &Impasse, tracker: &Tracker, plan: &Plan, flags: &str) -> NextSteps {
+    let command = |subcommand: Subcommand| subcommand.on(flags).operand(&plan.run);
+    let can_roll_back = tracker.points_of_no_return == 0 && !tracker.rolling_back;
+    let mut steps = impasse.next_steps(&command, can_roll_back);
+    match impasse {
+        Impasse::Unreachable(_) => {
+            if let Some(without_hosts) = without_dead_hosts(tracker, plan, flags) {
+                steps.alternatives.insert(1, without_hosts);
+            }
+        }
+        Impasse::Failure if steps.next.is_none() && plan.members.is_empty() => {
+            steps.add_task("fix the cause of the failure above");
+        }
+        Impasse::Failure if steps.next.is_none() => {
+            let status = STATUS.on(tracker.cluster_flags.as_deref().unwrap_or(flags));
+            steps.next = Some(Suggestion::new(status, "shows what the cluster needs now"));
+        }
+        Impasse::Failure | Impasse::UnknownCommand { .. } | Impasse::FailedUndo => {}
+    }
+    steps
+}
+
+fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextSteps {
     let cluster = tracker.cluster_flags.as_deref().unwrap_or(flags);
     let command = |subcommand: Subcommand| subcommand.on(flags).operand(&plan.run);
     let show = |effect| Suggestion::new(SHOW.on("").operand(&plan.run), effect);
@@ -71,14 +103,9 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
         }
         RunEnd::Interrupted => resume(None),
         RunEnd::Unknown { .. } => {
-            let check = Suggestion::new(
+            let mut steps = NextSteps::run(Suggestion::new(
                 command(RESUME),
-                "checks the outcome on the hosts, then continues",
-            );
-            let repeat = command(RESUME).flag("--repeat-unknown");
-            let mut steps = NextSteps::run(check).or(Suggestion::new(
-                repeat,
-                "also repeats what the hosts can't report",
+                "checks the hosts, repeats what is safe to repeat, and continues",
             ));
             steps.alternatives.extend(without_hosts());
             let gives_up =

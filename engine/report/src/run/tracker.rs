@@ -6,6 +6,7 @@ use runbook_model::action::Outcome;
 use runbook_model::event::{Event, Record, RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
+use runbook_model::impasse::Headway;
 use runbook_model::plan::{Change, Plan, PlanItem, PlanStep, PlannedAction, PlannedGuard};
 use runbook_model::quorum::Quorum;
 
@@ -46,6 +47,7 @@ pub struct Tracker {
     /// How many points of no return have been passed.
     pub points_of_no_return: usize,
     pub end: Option<RunEnd>,
+    pub(super) headway: Headway,
     /// Set if a diagnosis after its failure shows that it can't finish.
     pub why_not_resume: Option<String>,
 }
@@ -191,6 +193,7 @@ impl Tracker {
     pub fn apply(&mut self, at_ms: i64, event: &Event) {
         self.record(at_ms, event);
         self.time_step(at_ms, event);
+        self.headway.apply(event);
         if let Some(plan) = &self.plan {
             self.availability.apply(plan, at_ms, event);
         }

@@ -86,8 +86,8 @@ pub struct RunOptions {
     pub stop: StopSignal,
     /// Where this machine's cluster lock is; none: not taken (simulations).
     pub local_lock: Option<RunsDir>,
-    /// Repeat work whose outcome is still unknown after asking the host, as a new attempt. The
-    /// operator must request this.
+    /// Also repeat shell commands whose outcome is still unknown after asking the host. The operator
+    /// must request this.
     pub repeat_unknown: bool,
     /// SHA-256 of the plan file, for the journal; none: planned on the spot.
     pub plan_digest: Option<String>,
@@ -251,6 +251,9 @@ struct Executor {
     has_urgent_records: bool,
     /// By step, host, and whether it is the undo.
     retries: BTreeMap<(usize, HostName, bool), RetryState>,
+    /// The attempts that no longer run, as their hosts have told this process: by step, host, and
+    /// whether it is the undo.
+    ended_attempts: BTreeMap<(usize, HostName, bool), u32>,
     /// Snapshots that the run itself took, by path on this machine: read before they are restored.
     new_snapshots: BTreeMap<String, SnapshotFacts>,
     /// The quorum as this process last saw it: an earlier process's view may be outdated.
@@ -294,6 +297,7 @@ impl Executor {
             state,
             options,
             retries: BTreeMap::new(),
+            ended_attempts: BTreeMap::new(),
             new_snapshots: BTreeMap::new(),
             quorum: None,
             last_view: None,

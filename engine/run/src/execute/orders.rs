@@ -36,6 +36,7 @@ impl Executor {
         let sent = if undo { &state.undo } else { &state.forward };
         let mode = match sent.phase() {
             WorkPhase::InFlight => Mode::Follow,
+            WorkPhase::Unknown if self.repeats_cut_off(step, host, undo) => Mode::Send,
             WorkPhase::Unknown if !self.repeats_unknown(step, work) => Mode::Follow,
             _ => Mode::Send,
         };

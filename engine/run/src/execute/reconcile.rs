@@ -1,14 +1,17 @@
-//! When a run is resumed, the hosts are asked about unfinished work: it is never skipped, and never
-//! blindly repeated.
+//! When a run is resumed, the hosts are asked about unfinished work: it is never skipped, and only
+//! repeated if it has ended and is safe to repeat.
 
 use runbook_model::action::Outcome;
 use runbook_model::event::Event;
+use runbook_model::host::HostName;
+use runbook_model::plan::PlanStep;
 use tokio::task::JoinSet;
 
 use super::deliver::{Mode, OrderEnd, fill_outcomes};
 use super::orders::Task;
 use super::{Executor, RunError};
 use crate::failure::RunFailure;
+use crate::state::WorkPhase;
 use crate::world::Receipt;
 
 impl Executor {
@@ -31,6 +34,8 @@ impl Executor {
                 Ok(Receipt::Never) => vec![Outcome::NotStarted; order.actions.len().max(1)],
                 Ok(Receipt::Running) | Err(_) => continue,
             };
+            let key = (order.step, host.clone(), order.undo);
+            self.ended_attempts.insert(key, order.attempt);
             let mut records = self.program_records(&host, &order);
             records.push(Event::WorkEnded {
                 step: order.step,
@@ -43,6 +48,33 @@ impl Executor {
             self.record(records)?;
         }
         Ok(())
+    }
+
+    /// Whether this work was cut off, as by a power failure, and is sent again without the operator's
+    /// request. Its host must have said that it no longer runs, or two attempts could overlap.
+    pub(super) fn repeats_cut_off(&self, step: &PlanStep, host: &HostName, undo: bool) -> bool {
+        let state = self.state.steps.get(&step.number);
+        let work = step.work.iter().find(|work| work.host == *host);
+        let Some((progress, work)) = state.and_then(|state| state.hosts.get(host)).zip(work) else {
+            return false;
+        };
+        let attempts = if undo {
+            &progress.undo
+        } else {
+            &progress.forward
+        };
+        let ended = self.ended_attempts.get(&(step.number, host.clone(), undo));
+        if attempts.phase() != WorkPhase::Unknown || ended != Some(&attempts.last()) {
+            return false;
+        }
+
+        if undo {
+            return self.plan.may_repeat_undo(work);
+        }
+        let outcomes = attempts.outcomes.get(&attempts.last());
+        outcomes
+            .and_then(Option::as_ref)
+            .is_some_and(|outcomes| self.plan.may_repeat(work, outcomes))
     }
 
     pub(super) fn reopen_steps(&mut self) -> Result<(), RunError> {

@@ -182,14 +182,16 @@ impl Executor {
         }
     }
 
-    /// Whether a host failed or may be rebooting: its member may be the reason why an `ensure` isn't
-    /// true.
+    /// Whether a host failed, was cut off, or may be rebooting: its member may be the reason why an
+    /// `ensure` isn't true.
     fn must_finish_first(&self, step: &PlanStep, host: &HostName) -> bool {
         let state = self.state.steps.get(&step.number);
         let forward = state.map(|s| s.host(host).forward).unwrap_or_default();
         let work = step.work.iter().filter(|work| work.host == *host);
         let reboots = work.flat_map(|w| &w.actions).any(|a| a.action.is_reboot());
-        forward.phase() == WorkPhase::Failed || (reboots && forward.may_have_changed())
+        forward.phase() == WorkPhase::Failed
+            || self.repeats_cut_off(step, host, false)
+            || (reboots && forward.may_have_changed())
     }
 
     /// A step without verbs only checks: its guards are evaluated once, since there is no work to
@@ -265,6 +267,7 @@ impl Executor {
         unresolved
             .filter(|work| work.step == step.number && !work.undo)
             .map(|work| work.host)
+            .filter(|host| !self.repeats_cut_off(step, host, false))
             .collect()
     }
 
@@ -416,6 +419,11 @@ impl Executor {
                 }
             }
         }
+        // A host that was still booting when the run was resumed may only now have its answer.
+        if unknown.is_none() && answered.iter().any(|host| followed.contains(host)) {
+            Box::pin(self.reconcile()).await?;
+            answered.retain(|host| !self.repeats_cut_off(step, host, undo));
+        }
         if let Some(why) = unknown.or_else(|| self.unknown_outcome(step, undo)) {
             return Ok(Some(RunFailure::Unknown(why)));
         }
@@ -437,8 +445,9 @@ impl Executor {
         let state = self.state.steps.get(&step.number)?;
         state.hosts.iter().find_map(|(host, state)| {
             let work = if undo { &state.undo } else { &state.forward };
-            let unknown =
-                work.phase() == WorkPhase::Unknown && !self.state.is_given_up(host, state);
+            let unknown = work.phase() == WorkPhase::Unknown
+                && !self.state.is_given_up(host, state)
+                && !self.repeats_cut_off(step, host, undo);
             unknown.then(|| {
                 let why = work.reason();
                 let why = why.as_deref().unwrap_or("no result was reported");

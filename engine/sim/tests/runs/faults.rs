@@ -120,10 +120,10 @@ fn a_skipped_host_is_reported() {
     });
 }
 
-/// F05: after a power cut, the host doesn't know the outcome either. Only the operator may decide
-/// to repeat the work.
+/// F05: after a power cut, the host doesn't know the outcome either. Once the host is back, `resume`
+/// repeats the work.
 #[test]
-fn an_outcome_stays_unknown_after_a_power_cut_until_the_operator_decides() {
+fn an_outcome_stays_unknown_after_a_power_cut_until_the_host_is_back() {
     run(async {
         let (world, plan) = restore(|_| {});
         world.inject(order(2, 5), Fault::PowerOff { action: 1 });
@@ -147,14 +147,7 @@ fn an_outcome_stays_unknown_after_a_power_cut_until_the_operator_decides() {
                 .unwrap()
                 .running = false
         });
-        let asked = resume_run(&world, &journal).await.unwrap();
-        let RunEnd::Unknown { reason } = asked.end else {
-            panic!("{:?}", asked.end)
-        };
-        assert!(reason.contains("restarted while it ran"), "{reason}");
-        let mut options = run_setup().options;
-        options.repeat_unknown = true;
-        let done = resume_with(&world, &journal, options).await.unwrap();
+        let done = resume_run(&world, &journal).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         assert_no_locks(&world.model());
     });

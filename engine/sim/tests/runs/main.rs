@@ -28,6 +28,7 @@ mod locks;
 mod maintenance;
 mod members;
 mod plans;
+mod power_cuts;
 mod preflight;
 mod random_faults;
 mod refusals;

@@ -287,6 +287,8 @@ restore() {
   owner=$IDS
   if [ -d "$data_dir" ] && in_place "$data_dir"; then inside=1 fresh=$place/.runbook-new; else inside= fresh=$data_dir.runbook-new; fi
   if [ -d "$data_dir" ] && ! is_bare "$place"; then
+    # A power cut may have come between moving the new data into place and removing its directory.
+    [ ! -d "$fresh" ] || rmdir -- "$fresh" 2>/dev/null
     if [ -f "$receipt" ] && [ "$(cat -- "$receipt")" = "$origin" ] && [ -s "$place/member/snap/db" ] && [ ! -e "$fresh" ]; then
       [ -n "$inside" ] || label_dir "$data_dir"
       return 0
