@@ -86,6 +86,8 @@ fn a_lock_has_the_line_too() {
     let fixture = Fixture::with_lines("exit-locked", &lines);
     let words = ["exec", "own.etcdrb", "-i", "web.inv"];
     let mut holder = fixture.sandbox.on_terminal(&[], &words);
+    holder.wait_for("(y/N) ");
+    holder.type_line("y");
     holder.wait_for("anything else to stop: ");
 
     let second = fixture.own("exec", &[&JSONL[..], &["--yes"]].concat());

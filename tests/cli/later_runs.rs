@@ -69,6 +69,9 @@ fn a_declined_prompt_leaves_the_command() {
     let mut terminal = fixture
         .sandbox
         .on_terminal(&[], &["exec", "own.etcdrb", "-i", "web.inv"]);
+    // Each run asks once.
+    terminal.wait_for("(y/N) ");
+    terminal.type_line("y");
     terminal.wait_for("anything else to stop: ");
     terminal.type_line("no");
     let (code, screen) = terminal.wait();

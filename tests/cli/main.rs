@@ -5,6 +5,7 @@
 mod advice;
 mod ansible;
 mod archives;
+mod asking;
 mod backups;
 mod bad_input;
 #[path = "../support/binary.rs"]

@@ -176,7 +176,7 @@ fn asks_for_the_password_again_and_never_stores_it() {
     let path = install_fake_sudo(&fixture.sandbox);
     let environment = [("PATH", path.as_str())];
     let words = ["exec", "own.etcdrb", "-i", "web.inv", "-e", "dir=."];
-    let more = ["-b", "-K", "--format", "plain"];
+    let more = ["-b", "-K", "--yes", "--format", "plain"];
     let mut terminal = fixture
         .sandbox
         .on_terminal(&environment, &[&words[..], &more].concat());
@@ -195,7 +195,7 @@ fn asks_for_the_password_again_and_never_stores_it() {
         );
     let mut terminal = fixture
         .sandbox
-        .on_terminal(&environment, &["resume", "last"]);
+        .on_terminal(&environment, &["resume", "last", "--yes"]);
     terminal.wait_for("sudo password: ");
     terminal.type_line("canary-5d1");
     let (code, output) = terminal.wait();
@@ -236,4 +236,24 @@ fn last_points_to_an_unfinished_run_behind_one_that_left_nothing() {
         "{}",
         output.stderr
     );
+}
+
+#[test]
+fn a_resume_that_gets_no_further_is_not_recommended_again() {
+    let lines = r#"step "Work" on web { directory "{dir}/{host.name}.done" }
+        step "First" on web { shell "test -e {dir}/first" changes nothing }
+        step "Second" on web { shell "test -e {dir}/second" changes nothing }"#;
+    let fixture = Fixture::with_lines("stalled", lines);
+    let resume = || fixture.sandbox.runbook(&["resume", "last"]);
+    let failed = fixture.own("exec", &["-e", "dir=."]);
+    failed.assert_stderr(2, &["next: runbook resume"]);
+
+    let advice = ["next: runbook rollback", "alternative: runbook resume"];
+    resume().assert_stderr(2, &advice);
+    let shown = fixture.sandbox.runbook(&["show", "last"]).stdout;
+    assert!(!shown.contains("next: runbook resume"), "{shown}");
+
+    // This one fails too, but at a later step.
+    fixture.sandbox.write("first", b"");
+    resume().assert_stderr(2, &["next: runbook resume"]);
 }

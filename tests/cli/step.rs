@@ -188,6 +188,8 @@ fn ctrl_c_at_a_confirmation_cleans_up_as_no_does() {
             finally { step "Tidy" on web { directory "{dir}/{host.name}.tidy" } }"#;
         let fixture = Fixture::with_lines("prompt", &format!("{lines}\non failure {{ {policy} }}"));
         let mut terminal = fixture.sandbox.on_terminal(&[], &EXEC);
+        terminal.wait_for("(y/N) ");
+        terminal.type_line("y");
         terminal.wait_for("anything else to stop: ");
         if is_interrupted {
             terminal.interrupt();

@@ -56,7 +56,7 @@ pub use members::{
     skipped_writes, thresholds, vitals, votes, witnesses,
 };
 pub use plans::{
-    action, change, effects, final_changes, forecast, later_run, line, patch, plan,
+    action, asking, change, effects, final_changes, forecast, later_run, line, patch, plan,
     precondition, program_values, saved_plan, secret, step_quorum, step_role, unstored_diffs,
 };
 pub use records::{event, format, history, impasse, json, reasons};

@@ -326,7 +326,7 @@ pub struct RunArgs {
     pub run: String,
     #[command(flatten)]
     pub hosts: RunHostsArgs,
-    /// Don't ask before taking a run over, or before irreversible steps
+    /// Don't ask before changes, or before taking a run over
     #[arg(short, long, overrides_with = "yes")]
     pub yes: bool,
     /// Continue despite the refusal that names this override (see `runbook explain overrides`); requires --reason

@@ -4,12 +4,13 @@ use clap::Args;
 use runbook_diagnosis::not_checked;
 use runbook_model::advice::command::EXEC;
 use runbook_model::advice::{Job, NextSteps, Suggestion};
-use runbook_model::plan::EMBEDDED;
+use runbook_model::asking::Asking;
+use runbook_model::plan::{EMBEDDED, Plan};
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::health::advice::{Allowed, advise};
 use runbook_operations::health::examination::Examination;
 use runbook_operations::health::kubernetes;
-use runbook_operations::plan::real_hosts::PlannedRun;
+use runbook_operations::run::consent::{Consent, ask, run_question};
 use runbook_operations::run::repair::{NextRun, Repair};
 use runbook_report::diagnostic::render;
 use runbook_report::plan::{PlanDocument, brief, human};
@@ -21,7 +22,7 @@ use serde_json::{Value, json};
 use super::CommandResult;
 use crate::args::stateful_set::StatefulSetArgs;
 use crate::args::{ClusterArgs, Format};
-use crate::ui::input::{can_ask, read_answer, read_yes};
+use crate::ui::input::{can_ask, read_answer};
 use crate::ui::output::{print, print_json, stderr_style, stdout_style};
 use crate::ui::{ProgressFormat, ViewOptions};
 
@@ -209,6 +210,7 @@ fn repeat(
         args.say(&args.describe(&next))?;
         if args.dry_run {
             report["plan"] = json!(PlanDocument::of(plan));
+            args.say(&format!("\n{}\n", Consent::Always.describe()))?;
             keep_only_command(screen.steps_mut(), &advice);
             args.say(&screen.advice())?;
             return Ok(exit::OK);
@@ -220,7 +222,7 @@ fn repeat(
             let failure = Failure::usage(why, "read the plan, then pass --yes");
             return args.stop(&failure, &screen);
         }
-        let is_confirmed = args.yes || confirm(&next.planned, context)?;
+        let is_confirmed = args.yes || confirm(plan, context)?;
         if let Some(end) = repair.start(next, is_confirmed)? {
             return Ok(end.exit_code());
         }
@@ -283,27 +285,31 @@ fn choose(mut question: Question) -> Option<(Answer, String)> {
 
 /// Asks once, before anything starts. False if the run has to ask by itself: a hook's questions belong
 /// where its author has put them.
-fn confirm(planned: &PlannedRun, context: &Context) -> Result<bool, Failure> {
-    let (plan, cluster) = (&planned.plan, escape(&planned.plan.cluster));
-    let is_confirmed = if !planned.needs_confirmation() {
-        let question = format!("Run {} on {cluster}?", plan.runbook);
-        context.ask_until_interrupted(move || read_yes(&question))?
-    } else if plan
-        .sources
-        .iter()
-        .all(|source| source.name.starts_with(EMBEDDED))
-    {
-        let question =
-            format!("Type {cluster} to continue, anything else to stop (-v shows all steps): ");
-        context
-            .ask_until_interrupted(move || read_answer(&question))?
-            .is_some_and(|typed| typed == plan.cluster)
-    } else {
-        return Ok(false);
-    };
-    is_confirmed
-        .then_some(true)
-        .ok_or_else(|| Failure::with_message(exit::REFUSED, "the run wasn't started", None))
+fn confirm(plan: &Plan, context: &Context) -> Result<bool, Failure> {
+    let mut sources = plan.sources.iter();
+    let is_shipped = sources.all(|source| source.name.starts_with(EMBEDDED));
+    let has_prompt = plan.has_prompt_from(0);
+    if !has_prompt || !is_shipped {
+        // The operator hasn't named this run, so a repair also asks if it changes no host.
+        if plan.asking_from(0) != Asking::OwnPrompt {
+            ask(run_question(plan), context)?;
+        }
+        return Ok(!has_prompt);
+    }
+
+    let question = format!(
+        "Type {} to continue, anything else to stop (-v shows all steps): ",
+        escape(&plan.cluster)
+    );
+    let typed = context.ask_until_interrupted(move || read_answer(&question))?;
+    if typed.is_some_and(|typed| typed == plan.cluster) {
+        return Ok(true);
+    }
+    Err(Failure::with_message(
+        exit::REFUSED,
+        "the run wasn't started",
+        None,
+    ))
 }
 
 fn finish(

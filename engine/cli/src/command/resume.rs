@@ -22,7 +22,7 @@ pub struct ResumeArgs {
     /// Show the steps that are left, without changing anything
     #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
-    /// Repeat actions with an unknown outcome, and commands whose secret output is needed
+    /// Repeat shell commands whose outcome is unknown, or whose secret output is needed
     #[arg(long)]
     pub repeat_unknown: bool,
     /// Ask before each step; answering no stops the run again
@@ -73,7 +73,7 @@ pub(super) fn dry_run(args: &RunArgs, is_rollback: bool, context: &Context) -> C
         ));
     }
     let request = args.request(context)?;
-    let (plan, state) = preview(&request, is_rollback, context)
+    let (plan, state, consent) = preview(&request, is_rollback, context)
         .map_err(|failure| with_earlier_run(failure, &request, is_rollback, context))?;
     print(&describe_dry_run(
         &plan,
@@ -81,5 +81,6 @@ pub(super) fn dry_run(args: &RunArgs, is_rollback: bool, context: &Context) -> C
         is_rollback,
         stdout_style(),
     ))?;
+    print(&format!("{}\n", consent.describe()))?;
     Ok(exit::OK)
 }

@@ -10,7 +10,7 @@ use runbook_report::style::Style;
 use runbook_report::text::{escape, escape_lines, wrap};
 
 use super::output::stderr_is_terminal;
-use super::remaining_work::describe_takeover;
+use super::remaining_work::{describe_continuation, describe_takeover};
 use super::{ProgressFormat, ViewOptions};
 
 pub fn describe(notice: Notice<'_>, view: ViewOptions, style: Style) -> String {
@@ -34,12 +34,15 @@ pub fn describe(notice: Notice<'_>, view: ViewOptions, style: Style) -> String {
         // The failure has the screen of a refusal.
         Notice::Refused(_) | Notice::RefusedInFleet(_) | Notice::LaterRun => String::new(),
         Notice::NothingToDo(reason) => format!("{} {reason}\n", style.good("Nothing to do:")),
-        Notice::Starting { plan, .. } if view.format == ProgressFormat::Human => {
+        Notice::Starting { plan, is_asked, .. }
+            if is_asked || view.format == ProgressFormat::Human =>
+        {
             human(plan, style, view.detail()) + "\n"
         }
         Notice::Starting {
             plan,
             view: observed,
+            ..
         } => details(plan, style, view.detail()) + &preamble(plan, observed, style),
         Notice::Planned(plan) => human(plan, style, view.detail()),
         Notice::PlanDrift { made_s, drift } => format!(
@@ -67,6 +70,11 @@ pub fn describe(notice: Notice<'_>, view: ViewOptions, style: Style) -> String {
             state,
             is_undone,
         } => describe_takeover(plan, state, is_undone, style),
+        Notice::Continuing {
+            plan,
+            state,
+            is_undone,
+        } => describe_continuation(plan, state, is_undone, style),
         Notice::CleaningUp { earlier: Some(run) } => {
             format!("{} {run}\n", style.bold("Cleaning up after"))
         }

@@ -16,15 +16,25 @@ pub fn describe_takeover(plan: &Plan, state: &RunState, is_undone: bool, style: 
     )
 }
 
-pub fn describe_dry_run(plan: &Plan, state: &RunState, is_rollback: bool, style: Style) -> String {
-    // `resume` continues a rollback that has begun.
-    let is_undone = is_rollback || state.rollback.is_some();
+pub fn describe_continuation(
+    plan: &Plan,
+    state: &RunState,
+    is_undone: bool,
+    style: Style,
+) -> String {
     format!(
-        "Run {} of {}. {}\nNothing was changed. This is what the journal says; guards are only checked by the real run.\n",
+        "Run {} of {}. {}\n",
         escape(&plan.run),
         escape(&plan.runbook),
         remaining_work(plan, state, is_undone, style)
     )
+}
+
+pub fn describe_dry_run(plan: &Plan, state: &RunState, is_rollback: bool, style: Style) -> String {
+    // `resume` continues a rollback that has begun.
+    let is_undone = is_rollback || state.rollback.is_some();
+    describe_continuation(plan, state, is_undone, style)
+        + "Nothing was changed. This is what the journal says; guards are only checked by the real run.\n"
 }
 
 fn remaining_work(plan: &Plan, state: &RunState, is_undone: bool, style: Style) -> String {

@@ -1,6 +1,7 @@
 //! Plans: their steps and actions, what those do to a host, and what a run will cost.
 
 pub mod action;
+pub mod asking;
 pub mod change;
 pub mod effects;
 pub mod final_changes;

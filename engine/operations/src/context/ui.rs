@@ -45,6 +45,14 @@ pub enum Notice<'a> {
     Starting {
         plan: &'a Plan,
         view: &'a View,
+        /// The operator is asked next, and so has to see the plan in any format.
+        is_asked: bool,
+    },
+    /// The operator is about to be asked whether a run may be resumed or rolled back.
+    Continuing {
+        plan: &'a Plan,
+        state: &'a RunState,
+        is_undone: bool,
     },
     /// A dry run of a fleet has made this plan for the cluster.
     Planned(&'a Plan),

@@ -274,7 +274,7 @@ impl FleetRequest<'_> {
             occupies: occupied(&planned),
             sha256: sha256(line.as_bytes()),
         });
-        let needs_confirmation = planned.needs_confirmation();
+        let needs_confirmation = planned.plan.has_prompt_from(0);
         Ok((
             id,
             ClusterPlan::Run {

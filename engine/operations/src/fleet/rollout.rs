@@ -17,7 +17,9 @@ use super::tasks::Tasks;
 use crate::cluster::passwords::ask_in_advance;
 use crate::context::{Context, Failure, Notice, Outcome, RolloutUi, exit, threads};
 use crate::inputs::command_line::quoted;
+use crate::inputs::plan_file::parse;
 use crate::inputs::request::RunbookRequest;
+use crate::run::consent::{Consent, ask};
 use crate::run::later_runs::leave_command;
 use crate::run::saved_plan::PlanOrigin;
 use crate::run::start::dry_run_result;
@@ -382,28 +384,37 @@ fn confirm(
     request: &RolloutRequest<'_>,
     context: &Context,
 ) -> Result<(), Failure> {
-    if request.yes || !plan.needs_confirmation {
+    if request.yes {
         return Ok(());
     }
     if !context.ui.can_confirm() {
+        if !plan.needs_confirmation {
+            return Ok(());
+        }
         return Err(Failure::usage(
             "this run needs confirmation, but there is no terminal to ask on",
             "read the plan, then pass --yes",
         ));
+    }
+    if consent_of(plan, request.saved_plans)? == Consent::NotNeeded {
+        return Ok(());
     }
     let question = format!(
         "Run {} on {}, without further questions?",
         escape(&plan.runbook),
         count_clusters(count)
     );
-    match context.ui.confirm(&question) {
-        true => Ok(()),
-        false => Err(Failure::with_message(
-            exit::REFUSED,
-            "it wasn't confirmed; nothing was changed",
-            None,
-        )),
+    ask(question, context)
+}
+
+/// What the most demanding of the clusters' plans needs.
+pub fn consent_of(plan: &FleetPlan, saved_plans: &[String]) -> Result<Consent, Failure> {
+    let mut consent = Consent::NotNeeded;
+    for (cluster, line) in plan.clusters.iter().zip(saved_plans) {
+        let plan = parse(&cluster.name, line)?.saved.plan;
+        consent = consent.max(Consent::for_start(&plan, false));
     }
+    Ok(consent)
 }
 
 fn end_of(

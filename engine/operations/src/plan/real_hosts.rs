@@ -11,7 +11,7 @@ use runbook_model::history::UnfinishedRun;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::last_check::Initiator;
 
-use runbook_model::plan::{Plan, PlanItem};
+use runbook_model::plan::Plan;
 use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::units::time;
 use runbook_model::view::{Needs, View};
@@ -114,14 +114,6 @@ impl PlannedRun {
             }),
             _ => Ok(()),
         }
-    }
-
-    /// Whether the run asks the operator before an irreversible step.
-    pub fn needs_confirmation(&self) -> bool {
-        self.plan
-            .items
-            .iter()
-            .any(|item| matches!(item, PlanItem::Confirm { .. }))
     }
 }
 

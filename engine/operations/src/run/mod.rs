@@ -2,6 +2,7 @@
 
 mod ca_key;
 mod checkout;
+pub mod consent;
 mod drift;
 mod event_queue;
 mod files;

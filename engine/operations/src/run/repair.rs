@@ -283,7 +283,7 @@ impl<'a> Repair<'a> {
         planned.plan.warnings.append(&mut self.answers);
         let (run, runbook) = (planned.plan.run.clone(), planned.plan.runbook.clone());
         let questions = Questions {
-            before_irreversible: !is_confirmed,
+            before_changes: !is_confirmed,
             ..Questions::NONE
         };
         let end = execute_plan(planned, None, questions, self.context)?;

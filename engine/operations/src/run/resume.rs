@@ -10,6 +10,7 @@ use runbook_plan::supply_secrets;
 use runbook_report::rehearsal::{RehearsalTimes, rehearsal_times};
 use runbook_run::{RunState, check_resume, check_rollback, steps_that_may_run, with_secret_givers};
 
+use super::consent::{Consent, ask_to_continue};
 use super::later_runs::{Origin, leave_to_operator};
 use super::new_backups::record_planned;
 use super::reconnect::Reconnection;
@@ -27,7 +28,7 @@ use crate::inputs::stored_runs::{plan_of, runs_dir};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ResumeOptions {
-    /// Repeats actions whose outcome the hosts can't report.
+    /// Repeats shell commands whose outcome the hosts can't report.
     pub repeat_unknown: bool,
     pub asks_before_each_step: bool,
 }
@@ -79,6 +80,9 @@ pub fn resume_run(
     }
 
     let before = RunState::fold(&run.records);
+    if !request.yes && !run.is_takeover && !options.asks_before_each_step {
+        ask_to_continue(&plan, &before, false, context)?;
+    }
     let cluster = run.hosts.cluster_request();
     let result = carry_on(run, &request, Continuation::Resume(options), context);
     record_planned(&plan, &before, &result, &cluster, context);
@@ -90,7 +94,7 @@ pub fn resume_run(
             }
             let options = StartOptions {
                 questions: Questions {
-                    before_irreversible: !request.yes,
+                    before_changes: !request.yes,
                     before_each_step: options.asks_before_each_step,
                 },
                 first_step: None,
@@ -126,6 +130,10 @@ pub fn roll_back(request: &RunRequest, context: &Context) -> Result<RunEnd, Fail
     request.hosts.variables.has_parameters = true;
     let mut run = context.block_on(open_run(&request, true, context))?;
     add_secrets(&mut run, &request, true)?;
+    if !request.yes && !run.is_takeover {
+        let (plan, state) = (plan_of(&run.records)?, RunState::fold(&run.records));
+        ask_to_continue(&plan, &state, true, context)?;
+    }
     carry_on(run, &request, Continuation::Rollback, context)
 }
 
@@ -134,13 +142,11 @@ pub fn preview(
     request: &RunRequest,
     is_rollback: bool,
     context: &Context,
-) -> Result<(Plan, RunState), Failure> {
+) -> Result<(Plan, RunState, Consent), Failure> {
     let mut request = request.clone();
     request.hosts.variables.has_parameters = true;
-    let (newest, _) = context.block_on(async {
-        let stored = StoredRun::open(&request, context).await?;
-        stored.newest_copy(&request, is_rollback, context).await
-    })?;
+    let stored = context.block_on(StoredRun::open(&request, context))?;
+    let (newest, _) = context.block_on(stored.newest_copy(&request, is_rollback, context))?;
     let plan = plan_of(&newest.records)?;
     let check = if is_rollback {
         check_rollback
@@ -148,7 +154,12 @@ pub fn preview(
         check_resume
     };
     check(&plan, &newest.state).map_err(failure)?;
-    Ok((plan, newest.state))
+    let consent = if stored.is_takeover() {
+        Consent::Always
+    } else {
+        Consent::for_continuation(&plan, &newest.state, is_rollback)
+    };
+    Ok((plan, newest.state, consent))
 }
 
 /// A rollback that the operator hasn't asked for, and needn't watch.
@@ -176,6 +187,7 @@ fn carry_on(
         hosts,
         fetched: _kept_until_the_end,
         is_adopted: _,
+        is_takeover: _,
     } = run;
     let (work, before_each_step) = match continuation {
         Continuation::Resume(options) => (
@@ -201,7 +213,7 @@ fn carry_on(
         cluster: plan.cluster.clone(),
         forks: given.connection.forks,
         questions: Questions {
-            before_irreversible: !request.yes,
+            before_changes: !request.yes,
             before_each_step,
         },
         overrides: request.overrides.clone(),

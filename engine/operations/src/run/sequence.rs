@@ -8,8 +8,9 @@ use runbook_model::event::RunEnd;
 use runbook_model::later_run::LaterRun;
 use runbook_report::text::escape;
 
+use super::consent::no_terminal;
 use super::later_runs::{Origin, is_due, request_after};
-use super::start::{StartOptions, no_terminal, run_checked};
+use super::start::{StartOptions, run_checked};
 use crate::cluster::observe::with_all_members;
 use crate::context::{Context, Failure, Notice, exit};
 use crate::inputs::command_line::with_request;
@@ -153,7 +154,7 @@ impl Sequence {
         context.check_not_interrupted()?;
         if !planned.plan.then.is_empty() && exit_code(planned) == exit::OK {
             let mut later_runs = planned.plan.then.iter();
-            if options.questions.before_irreversible
+            if options.questions.before_changes
                 && !context.ui.can_confirm()
                 && let Some(later) = later_runs.find(|later| later.asks && later.when.is_none())
             {

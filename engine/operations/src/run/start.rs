@@ -2,14 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use runbook_model::action::Resource;
-use runbook_model::advice::command::STATUS;
-use runbook_model::auth::AuthChange;
 use runbook_model::event::RunEnd;
-use runbook_model::plan::Plan;
 use runbook_report::plan::summarize;
 use runbook_report::text::escape;
 
+use super::consent::{ask, no_terminal, question_before_start};
 use super::supervise::{Questions, Supervision, Work};
 use super::{ca_key, new_backups, results, start_at};
 use crate::context::{Context, Failure, Notice, RunStart, exit};
@@ -47,7 +44,7 @@ pub(crate) fn run_checked(
 ) -> Result<RunEnd, Failure> {
     let inputs = Inputs::read(request, false, context)?;
     let mut does_more = false;
-    let is_confirmed = !options.questions.before_irreversible;
+    let is_confirmed = !options.questions.before_changes;
     let planned = plan_request(request, &inputs, Purpose::Run { is_confirmed }, context);
     let result = planned.and_then(|mut planned| {
         does_more = !planned.plan.is_backup();
@@ -100,66 +97,20 @@ pub(super) fn admit(
         return Ok(Some(RunEnd::Done { changed: false }));
     }
     start_at::check(plan, options.first_step, context)?;
-    context.ui.notify(Notice::Starting { plan, view });
-    if planned.needs_confirmation()
-        && options.questions.before_irreversible
-        && !context.ui.can_confirm()
-    {
+
+    let question = question_before_start(plan, options.questions, context);
+    context.ui.notify(Notice::Starting {
+        plan,
+        view,
+        is_asked: question.is_some(),
+    });
+    if plan.has_prompt_from(0) && options.questions.before_changes && !context.ui.can_confirm() {
         return Err(no_terminal("this run"));
     }
-    if options.questions.before_irreversible && context.ui.can_confirm() {
-        confirm_logins(plan, context)?;
-        confirm_last_members(planned, context)?;
+    if let Some(question) = question {
+        ask(question, context)?;
     }
     Ok(None)
-}
-
-pub(super) fn no_terminal(run: &str) -> Failure {
-    Failure::usage(
-        format!("{run} needs confirmation, but there is no terminal to ask on"),
-        "read the plan with --dry-run, then pass --yes",
-    )
-}
-
-/// This isn't a `confirm` in the plan, because scripts that turn authentication on have no `--yes`.
-fn confirm_logins(plan: &Plan, context: &Context) -> Result<(), Failure> {
-    let changes = plan.actions().filter(|planned| planned.may_change());
-    let mut resources = changes.flat_map(|planned| planned.action.resources());
-    let question = format!(
-        "Require logins in {}? etcd then refuses every client that has no user.",
-        plan.cluster.escape_debug()
-    );
-    if resources.any(|one| one == Resource::Auth(&AuthChange::Enable))
-        && !context.ui.confirm(&question)
-    {
-        let help = "create your applications' users first, with `etcd-role` and `etcd-user`";
-        return Err(Failure::with_message(
-            exit::REFUSED,
-            "authentication stays off; nothing was changed",
-            help.to_owned(),
-        ));
-    }
-    Ok(())
-}
-
-/// Without a terminal, the plan's warning is all: scripts have no `--yes` for this.
-fn confirm_last_members(planned: &PlannedRun, context: &Context) -> Result<(), Failure> {
-    let Some(risk) = planned.plan.risk_without_spare_member() else {
-        return Ok(());
-    };
-    if context.ui.confirm(&format!(
-        "In {}, {}. Continue?",
-        escape(&planned.plan.cluster),
-        escape(&risk)
-    )) {
-        return Ok(());
-    }
-    let help = format!("repair the cluster first: {STATUS} shows how");
-    Err(Failure::with_message(
-        exit::REFUSED,
-        "the run wasn't confirmed; nothing was changed",
-        help,
-    ))
 }
 
 /// `digest` is given if the plan was saved.

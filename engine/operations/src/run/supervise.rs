@@ -65,13 +65,14 @@ pub(super) struct Supervision<'a> {
 /// What the operator is asked during a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Questions {
-    pub before_irreversible: bool,
+    /// False with `--yes`.
+    pub before_changes: bool,
     pub before_each_step: bool,
 }
 
 impl Questions {
     pub const NONE: Self = Self {
-        before_irreversible: false,
+        before_changes: false,
         before_each_step: false,
     };
 }
@@ -105,12 +106,12 @@ impl Supervision<'_> {
             ui: Arc::clone(&ui),
             backlog,
         };
-        let may_ask = self.questions.before_irreversible && context.ui.can_confirm();
+        let may_ask = self.questions.before_changes && context.ui.can_confirm();
         let mut options = RunOptions {
             operator: context.environment.operator.clone(),
             initiator: Initiator::Operator,
             forks: self.forks,
-            confirm: if self.questions.before_irreversible {
+            confirm: if self.questions.before_changes {
                 prompter.clone().confirm(self.cluster)
             } else {
                 Arc::new(|_| true)
@@ -123,7 +124,7 @@ impl Supervision<'_> {
             plan_digest: None,
             connections: None,
             ask_step: self.questions.before_each_step.then(|| prompter.ask_step()),
-            pause_at: work.question_for_later(self.questions.before_irreversible),
+            pause_at: work.question_for_later(self.questions.before_changes),
             overrides: self.overrides,
         };
         let (world, journal) = (self.world, Box::new(self.journal));

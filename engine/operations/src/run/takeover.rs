@@ -68,6 +68,11 @@ impl StoredRun {
         })
     }
 
+    /// Whether its journal is only on the hosts.
+    pub const fn is_takeover(&self) -> bool {
+        self.copy.is_none()
+    }
+
     pub fn takeover(&self, request: &RunRequest) -> Takeover<'_> {
         Takeover {
             local: self.copy.as_ref(),
@@ -154,6 +159,8 @@ pub struct OpenRun {
     pub fetched: FetchedFiles,
     /// Its plan came from the hosts, now or earlier.
     pub is_adopted: bool,
+    /// The operator has just agreed to take it over, and isn't asked again.
+    pub is_takeover: bool,
 }
 
 /// Gets the newest journal, and everything that the rest of the run needs. No host is changed.
@@ -167,6 +174,7 @@ pub async fn open_run(
     let mut plan = plan_of(&newest.records)?;
     let state = &newest.state;
     let is_adopted = stored.is_adopted;
+    let is_takeover = stored.is_takeover();
     let mut fetched = FetchedFiles::default();
     // The executor explains why such a run can't go on.
     let is_refused = match is_rollback {
@@ -187,7 +195,7 @@ pub async fn open_run(
         if is_adopted {
             check_credentials(&hosts, files.issues_certificates(&plan)).await?;
         }
-        if stored.copy.is_none() {
+        if is_takeover {
             ask_to_take_over(&plan, state, is_undone, request, context)?;
         }
     }
@@ -199,6 +207,7 @@ pub async fn open_run(
     }
     Ok(OpenRun {
         is_adopted,
+        is_takeover,
         journal,
         records,
         hosts,

@@ -17,6 +17,12 @@ impl PlanBuilder<'_> {
         }
         let earlier = self.before_change_by_others();
         let position = earlier.unwrap_or(self.items.len());
+        // A shipped runbook may prepare its work on the hosts, such as by installing etcd there.
+        let run = self.prepared.request.run;
+        let preparation = self.items[..position].iter().position(
+            |item| matches!(item, PlanItem::Step(step) if step.changes_members_or_hosts(run)),
+        );
+        let position = preparation.unwrap_or(position);
         let written = prompt.clone();
         let prompt = if earlier.is_some() {
             self.with_its_time(prompt)

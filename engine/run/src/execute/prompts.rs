@@ -1,7 +1,7 @@
 //! Asks the operator during a run. At each prompt, Ctrl-C has the same effect on the hosts as "no".
 
 use runbook_model::event::{Event, RunEnd};
-use runbook_model::plan::PlanStep;
+use runbook_model::plan::{PlanItem, PlanStep};
 use runbook_model::reasons::StopReason;
 
 use super::gate::Gate;
@@ -57,12 +57,17 @@ impl Executor {
             let reason = StopReason::NewCa { prompt };
             return Ok(Flow::End(RunEnd::Failed { reason }));
         }
+        let prompts = self.adjacent_prompts();
+        let prompt = prompts.join(" ");
         let ask = self.options.confirm.clone();
-        let text = prompt.to_owned();
+        let text = prompt.clone();
         if self.wait_for_answer(move || ask(&text)).await {
-            self.record(vec![Event::Confirmed {
-                prompt: prompt.to_owned(),
-            }])?;
+            let confirmed = prompts.into_iter();
+            self.record(
+                confirmed
+                    .map(|prompt| Event::Confirmed { prompt })
+                    .collect(),
+            )?;
             return Ok(Flow::Continue);
         }
 
@@ -75,8 +80,17 @@ impl Executor {
                 *ask = std::sync::Arc::new(|_| false);
             }
         }
-        let prompt = prompt.to_owned();
         Ok(Flow::Failed(RunFailure::Declined { prompt }))
+    }
+
+    /// The next prompt, and those right after it. The operator answers them together.
+    fn adjacent_prompts(&self) -> Vec<String> {
+        let items = self.plan.items.iter().skip(self.state.cursor);
+        let prompts = items.map_while(|item| match item {
+            PlanItem::Confirm { prompt } => Some(prompt.clone()),
+            _ => None,
+        });
+        prompts.collect()
     }
 
     /// The journal says what became of the run, while the command ends as after any Ctrl-C.

@@ -7,17 +7,19 @@ use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::fleet::backups::{FleetBackups, back_up_fleet};
 use runbook_operations::fleet::planning::{FleetRequest, WaveOptions};
 use runbook_operations::fleet::rollout::{
-    Comparison, RolloutEnd, RolloutRequest, compare_rollout, roll_out,
+    Comparison, RolloutEnd, RolloutRequest, compare_rollout, consent_of, roll_out,
 };
 use runbook_operations::fleet::runbook_kind::only_saves_snapshots;
 use runbook_operations::inputs::plan_file::check_digest;
 use runbook_operations::inputs::runbooks;
+use runbook_operations::run::consent::Consent;
 use runbook_operations::run::saved_plan::PlanOrigin;
 use runbook_report::fleet::progress_table;
 
 use super::ExecArgs;
 use crate::args::fleet::{FleetArgs, SkipArgs, inventories_are_saved, seconds};
 use crate::command::CommandResult;
+use crate::ui::input::can_ask;
 use crate::ui::outcomes::{ClusterRow, Outcomes};
 use crate::ui::output::{print, stdout_style};
 use crate::ui::plans::{fleet_review, print_fleet_file, print_fleet_impact};
@@ -113,7 +115,16 @@ pub fn run(args: &ExecArgs, context: &Context) -> CommandResult {
     let review = fleet_review(&planned, args.plan_format(), args.common.detail(), None)?;
     if args.dry_run {
         print(&review)?;
-        return planned.check_not_refused().map(|_| exit::OK);
+        let planned = planned.check_not_refused()?;
+        if args.plan_format() == PlanFormat::Human && !planned.plan.clusters.is_empty() {
+            let text = match consent_of(&planned.plan, &planned.saved_plans)? {
+                consent if only_saves_snapshots(&checked) => consent.describe(),
+                Consent::NotNeeded => "Without a terminal, the run needs `--yes`.",
+                Consent::OnTerminal | Consent::Always => Consent::Always.describe(),
+            };
+            eprintln!("\n{text}");
+        }
+        return Ok(exit::OK);
     }
     eprintln!("{review}");
     let mut planned = planned.check_not_refused()?;
@@ -147,7 +158,9 @@ pub fn run_saved(args: &ExecArgs, file: FleetFile, context: &Context) -> Command
         return Err(inventories_are_saved());
     }
     refuse_spread(args)?;
-    if file.plan.needs_confirmation && !args.yes && !args.dry_run {
+    let consent = consent_of(&file.plan, &file.saved_plans)?;
+    let is_asked = file.plan.needs_confirmation || can_ask() && consent != Consent::NotNeeded;
+    if is_asked && !args.yes && !args.dry_run {
         print_fleet_impact(file.clone())?;
     }
     let request = RolloutRequest {
@@ -159,10 +172,15 @@ pub fn run_saved(args: &ExecArgs, file: FleetFile, context: &Context) -> Command
         yes: args.yes,
         ..RolloutRequest::new(&file.plan, &file.saved_plans, given)
     };
-    match args.dry_run {
-        true => Outcomes::new(compare_rollout(&request, context)?, comparison_row).print_table(&[]),
-        false => run_rollout(args, &request, context),
+    if !args.dry_run {
+        return run_rollout(args, &request, context);
     }
+    let comparisons = compare_rollout(&request, context)?;
+    let code = Outcomes::new(comparisons, comparison_row).print_table(&[])?;
+    if code == exit::OK {
+        eprintln!("\n{}", consent.describe());
+    }
+    Ok(code)
 }
 
 fn refuse_spread(args: &ExecArgs) -> Result<(), Failure> {

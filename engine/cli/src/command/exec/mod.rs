@@ -17,6 +17,7 @@ use runbook_operations::inputs::request::RunbookRequest;
 use runbook_operations::plan::attempts::{Purpose, plan_request};
 use runbook_operations::plan::planning::Inputs;
 use runbook_operations::plan::real_hosts::PlannedRun;
+use runbook_operations::run::consent::Consent;
 use runbook_operations::run::saved_plan::{PlanOrigin, SavedRun};
 use runbook_operations::run::sequence::run_sequence;
 use runbook_operations::run::start::{StartOptions, dry_run_result};
@@ -63,7 +64,7 @@ pub struct ExecArgs {
     /// Show the plan without changing anything
     #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
-    /// Don't ask about irreversible steps or a host's certificate
+    /// Don't ask before changes, or about a host's certificate
     #[arg(short, long, overrides_with = "yes")]
     pub yes: bool,
     /// Output format; markdown, json and html need -C
@@ -126,7 +127,7 @@ impl ExecArgs {
     fn start_options(&self) -> StartOptions<'_> {
         StartOptions {
             questions: Questions {
-                before_irreversible: !self.yes,
+                before_changes: !self.yes,
                 before_each_step: self.step,
             },
             first_step: self.start_at_step.as_deref(),
@@ -293,7 +294,19 @@ fn show_dry_run(
         args.common.detail(),
         footer,
     )?;
-    dry_run_result(planned, args.start_at_step.as_deref(), context)
+    let code = dry_run_result(planned, args.start_at_step.as_deref(), context)?;
+
+    let plan = &planned.plan;
+    if code == exit::OK && args.plan_format() == PlanFormat::Human && plan.converged.is_none() {
+        let starts_later_runs = footer.digest.is_none() && !plan.then.is_empty();
+        let consent = Consent::for_start(plan, starts_later_runs);
+        // Standard output has only the plan, as with `plan`.
+        eprintln!("\n{}", consent.describe());
+        if starts_later_runs && consent != Consent::Always {
+            eprintln!("Its later runs aren't planned yet, and may need it.");
+        }
+    }
+    Ok(code)
 }
 
 fn list_hosts(request: &RunbookRequest, context: &Context) -> CommandResult {
