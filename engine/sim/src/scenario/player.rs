@@ -114,7 +114,13 @@ pub async fn play(world: &SimWorld, plan: &Plan, events: &[ScenarioEvent]) -> Sc
         let until = attempt_end(events, index + 1);
         player.arm(next..until);
         player.mark_happened(index);
-        end = player.attempt(plan, &journal, command, resumed).await;
+        // A second `resume` in a row stands for `--repeat-unknown`, which the first may not have needed.
+        let is_needless = resumed
+            && *command == ScenarioEvent::Resume
+            && matches!(end, ScenarioEnd::Run(RunEnd::Done { .. }));
+        if !is_needless {
+            end = player.attempt(plan, &journal, command, resumed).await;
+        }
         resumed = *command == ScenarioEvent::Resume;
         next = until;
     }
