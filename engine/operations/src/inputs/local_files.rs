@@ -42,6 +42,17 @@ pub struct LocalFiles {
     by_revision: Mutex<BTreeMap<(String, i64), Replacement>>,
     obstacle: OnceLock<Option<BackupProblem>>,
     pub(crate) ca_key: Arc<OnceLock<BorrowedKey>>,
+    pub(crate) expected_ca_key: OnceLock<UnreadCaKey>,
+}
+
+/// A CA's key that a plan counts on, because its run would borrow it.
+#[derive(Debug)]
+pub(crate) struct UnreadCaKey {
+    pub key: BorrowedKey,
+    /// As `HOST:/PATH`.
+    pub place: String,
+    /// Where the run would put the CA's certificate.
+    pub ca_file: PathBuf,
 }
 
 impl LocalFiles {
@@ -63,6 +74,21 @@ impl LocalFiles {
             latest: Err(why).into(),
             ..Self::default()
         }
+    }
+
+    /// None once the key was read.
+    pub(crate) fn unread_ca_key(&self) -> Option<&UnreadCaKey> {
+        match self.ca_key.get() {
+            Some(_) => None,
+            None => self.expected_ca_key.get(),
+        }
+    }
+
+    /// The text of a file that isn't here yet, but that the run imports before it is planned.
+    fn imported(&self, path: &str) -> Option<&str> {
+        let unread = self.unread_ca_key()?;
+        let is_missing = unread.ca_file == Path::new(path) && !unread.ca_file.exists();
+        unread.key.ca_to_import().filter(|_| is_missing)
     }
 
     pub(crate) const fn backups(&self) -> Option<&Backups> {
@@ -207,6 +233,12 @@ fn read_digest(path: &str) -> Result<FileDigest, String> {
 
 impl Files for LocalFiles {
     fn digest(&self, path: &str) -> Result<FileDigest, String> {
+        if let Some(text) = self.imported(path) {
+            return Ok(FileDigest {
+                size: text.len() as u64,
+                sha256: runbook_model::facts::sha256(text.as_bytes()),
+            });
+        }
         let mut known = self.digests.lock().unwrap_or_else(PoisonError::into_inner);
         known
             .entry(path.to_owned())
@@ -215,11 +247,12 @@ impl Files for LocalFiles {
     }
 
     fn exists(&self, path: &str) -> bool {
-        std::fs::symlink_metadata(path).is_ok()
+        std::fs::symlink_metadata(path).is_ok() || self.imported(path).is_some()
     }
 
     fn borrowed_ca_key(&self) -> Option<&BorrowedKey> {
-        self.ca_key.get()
+        let unread = self.unread_ca_key().map(|unread| &unread.key);
+        self.ca_key.get().or(unread)
     }
 
     fn check_creatable(&self, path: &str) -> Result<Option<String>, BackupProblem> {
@@ -231,6 +264,9 @@ impl Files for LocalFiles {
     }
 
     fn text(&self, path: &str) -> Option<String> {
+        if let Some(text) = self.imported(path) {
+            return Some(text.to_owned());
+        }
         String::from_utf8(limited::read(Path::new(path), limited::SMALL_FILE).ok()?).ok()
     }
 

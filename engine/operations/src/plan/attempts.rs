@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use runbook_model::host::HostName;
+use runbook_model::plan::PlannedGuard;
 use runbook_model::settling::Settling;
 use runbook_model::units;
 use runbook_report::text::escape;
 use runbook_run::refusal;
 
-use super::borrowed_ca::{borrow_for_run, is_about_certificates};
+use super::borrowed_ca::{self, borrow_expected, expect_for_plan, is_about_certificates};
 use super::late_hosts;
 use super::other_clusters::Copies;
 use super::planning::{DRY_RUN, Inputs};
@@ -28,7 +29,7 @@ pub enum Purpose {
     /// One of several plans that advice, a repair or a fleet looks at. It takes the cluster as it is.
     Survey,
     /// A person will read it, or has read it as a saved plan. It waits for an election, or for a
-    /// member that is starting.
+    /// member that is starting. It counts on the CA's key if its run would borrow that.
     Review,
     /// It's to run now. It also waits for hosts that its steps would wait for, and borrows the CA's key.
     Run { is_confirmed: bool },
@@ -39,7 +40,12 @@ enum Need {
     SettledCluster(Settling),
     /// Hosts that are off, each with the milliseconds that its steps would wait for it.
     Hosts(BTreeMap<HostName, u64>),
+    /// A host with the CA's key, so that the plan can count on it.
     CaKey,
+    /// That key itself. It's only read for a plan that may run.
+    BorrowedCaKey {
+        is_confirmed: bool,
+    },
 }
 
 type Attempt = Result<PlannedRun, Failure>;
@@ -78,15 +84,17 @@ pub(crate) fn plan_until_ready(
         has_sought_ca_key: false,
     };
 
-    loop {
+    let mut planned = loop {
         let planned = attempt();
         let Some(need) = provider.need_of(&planned)? else {
-            return planned;
+            break planned?;
         };
         if !provider.provide(need, &planned)? {
-            return planned;
+            break planned?;
         }
-    }
+    };
+    (planned.plan.warnings).extend(borrowed_ca::warning(&inputs.files));
+    Ok(planned)
 }
 
 /// A plan that won't be run. The same cluster always gives the same one.
@@ -110,9 +118,10 @@ struct Provider<'a> {
 impl Provider<'_> {
     fn need_of(&self, attempt: &Attempt) -> Result<Option<Need>, Failure> {
         let is_run = matches!(self.purpose, Purpose::Run { .. });
+        let may_seek_ca_key = self.purpose != Purpose::Survey && !self.has_sought_ca_key;
         let planned = match attempt {
             Ok(planned) => planned,
-            Err(failure) if is_run && !self.has_sought_ca_key && is_about_certificates(failure) => {
+            Err(failure) if may_seek_ca_key && is_about_certificates(failure) => {
                 return Ok(Some(Need::CaKey));
             }
             Err(_) => return Ok(None),
@@ -131,6 +140,14 @@ impl Provider<'_> {
             if !late.is_empty() {
                 return Ok(Some(Need::Hosts(late)));
             }
+        }
+
+        let is_final = |guard: &PlannedGuard| guard.refuses() && guard.override_name.is_none();
+        if let Purpose::Run { is_confirmed } = self.purpose
+            && self.inputs.files.unread_ca_key().is_some()
+            && !planned.plan.requires.iter().any(is_final)
+        {
+            return Ok(Some(Need::BorrowedCaKey { is_confirmed }));
         }
         Ok(None)
     }
@@ -163,8 +180,14 @@ impl Provider<'_> {
             Need::CaKey => {
                 tracing::debug!("planning again if a host has the CA's key");
                 self.has_sought_ca_key = true;
-                let is_confirmed = self.purpose == Purpose::Run { is_confirmed: true };
-                borrow_for_run(&self.request.cluster(), is_confirmed, self.context)
+                let cluster = self.request.cluster();
+                Ok(expect_for_plan(&cluster, &self.inputs.files, self.context))
+            }
+            Need::BorrowedCaKey { is_confirmed } => {
+                tracing::debug!("planning again with the CA's key");
+                let cluster = self.request.cluster();
+                borrow_expected(&cluster, &self.inputs.files, is_confirmed, self.context)?;
+                Ok(true)
             }
         }
     }

@@ -1,4 +1,5 @@
 //! Reads another tool's CA key from a member's host, and keeps it in memory until the command ends.
+//! A plan only looks for the key. It is read once that plan is to run.
 
 use runbook_model::facts::{FileKind, FileQuery, ProbeRequest};
 use runbook_model::host::MemberSpec;
@@ -12,6 +13,7 @@ use runbook_run::world::Observe as _;
 use crate::cluster::RealWorld;
 use crate::cluster::observe::{Inquiry, observe_all};
 use crate::context::{Context, Failure};
+use crate::inputs::local_files::{LocalFiles, UnreadCaKey};
 use crate::inputs::request::ClusterRequest;
 
 const MOST_KEY_BYTES: u64 = 64 * 1024;
@@ -31,21 +33,62 @@ pub(super) fn is_about_certificates(failure: &Failure) -> bool {
     errors.any(|error| matches!(error.kind(), PlanErrorKind::Pki { .. }))
 }
 
-/// False if no member's host has the key, or the operator doesn't allow it.
-pub(super) fn borrow_for_run(
+/// Reads the key that plans with these files count on, if there is one.
+pub(crate) fn borrow_expected(
     cluster: &ClusterRequest,
+    files: &LocalFiles,
     is_confirmed: bool,
     context: &Context,
-) -> Result<bool, Failure> {
-    // The plan's own error says more than a failure to look for the key.
-    let Ok(observed) = context.block_on(observe_all(cluster, Inquiry::default(), None, context))
-    else {
-        return Ok(false);
+) -> Result<(), Failure> {
+    let Some(unread) = files.unread_ca_key() else {
+        return Ok(());
     };
-    match CaOnHost::find(&observed.view, &observed.world, context) {
-        Some(ca) => ca.borrow(is_confirmed, context),
-        None => Ok(false),
+    let borrowed = with_ca_on_host(cluster, context, |ca| ca.borrow(is_confirmed, context));
+    if borrowed.transpose()? == Some(true) {
+        return Ok(());
     }
+    Err(Failure::input(
+        "the run needs the CA's key; nothing was changed",
+        escape(&format!(
+            "pass --yes to read it from {}, or copy the CA's certificate and key to {} and {}",
+            unread.place,
+            unread.ca_file.display(),
+            unread.ca_file.with_extension("key").display()
+        )),
+    ))
+}
+
+/// Lets plans with these files count on the key that their run would borrow. False if there is none.
+pub(crate) fn expect_for_plan(
+    cluster: &ClusterRequest,
+    files: &LocalFiles,
+    context: &Context,
+) -> bool {
+    let unread = with_ca_on_host(cluster, context, |ca| UnreadCaKey {
+        key: BorrowedKey::unread(ca.certificate),
+        place: ca.place(),
+        ca_file: Layout::new(&ca.spec.control_pki_dir).ca().cert,
+    });
+    unread.is_some_and(|unread| files.expected_ca_key.set(unread).is_ok())
+}
+
+/// What the reviewer of such a plan has to know.
+pub(super) fn warning(files: &LocalFiles) -> Option<String> {
+    let place = &files.unread_ca_key()?.place;
+    Some(format!(
+        "the run borrows the CA's key, {place}, which this plan hasn't read: it asks first, and needs `--yes` without a terminal"
+    ))
+}
+
+fn with_ca_on_host<T>(
+    cluster: &ClusterRequest,
+    context: &Context,
+    work: impl FnOnce(&CaOnHost<'_>) -> T,
+) -> Option<T> {
+    // The plan's own error says more than a failure to look for the key.
+    let observed = context.block_on(observe_all(cluster, Inquiry::default(), None, context));
+    let observed = observed.ok()?;
+    CaOnHost::find(&observed.view, &observed.world, context).map(|ca| work(&ca))
 }
 
 impl<'a> CaOnHost<'a> {

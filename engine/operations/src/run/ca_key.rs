@@ -32,6 +32,11 @@ pub(super) fn remember_permission(plan: &Plan, context: &Context) {
     }
 }
 
+/// Whether a saved plan signs with a key that isn't here.
+pub(super) fn is_missing(plan: &Plan) -> bool {
+    missing_key(plan, &RunState::default()).is_some()
+}
+
 /// Reads the key before the run continues, because the steps before the signing may remove a member.
 pub(super) fn borrow_again(
     run: &OpenRun,

@@ -7,6 +7,7 @@ use runbook_model::saved_plan::PlanRequest;
 use runbook_plan::PlanFile;
 use runbook_run::RunState;
 
+use super::ca_key;
 use super::checkout::in_this_checkout;
 use super::drift::DriftCheck;
 use super::later_runs::{Origin, leave_to_operator};
@@ -18,6 +19,7 @@ use crate::inputs::command_line::plan_again;
 use crate::inputs::plan_file::timestamp;
 use crate::inputs::request::RunbookRequest;
 use crate::inputs::stored_runs::runs_dir;
+use crate::plan::borrowed_ca::{borrow_expected, expect_for_plan};
 use crate::plan::planning::Inputs;
 use crate::plan::real_hosts::PlannedRun;
 use crate::plan::saved_login::{apply_saved_login, apply_saved_variables, check_given_again};
@@ -98,6 +100,10 @@ impl SavedRun {
 
     /// Makes the plan again, and fails if anything has changed.
     pub fn plan(&self, context: &Context) -> Result<PlannedRun, Failure> {
+        Ok(self.plan_with_inputs(context)?.0)
+    }
+
+    fn plan_with_inputs(&self, context: &Context) -> Result<(PlannedRun, Inputs), Failure> {
         let (saved, request) = (&self.file.saved, self.for_runbook());
         let check = DriftCheck {
             saved,
@@ -116,11 +122,15 @@ impl SavedRun {
         inputs.overrides = saved.asked.overrides.clone();
         inputs.run.clone_from(&saved.plan.run);
         inputs.use_found(&saved.plan.members);
-        check.plan(&request, &inputs)
+        // The files on this machine are compared first, and the CA's certificate may not be here yet.
+        if ca_key::is_missing(&saved.plan) {
+            expect_for_plan(&request.cluster(), &inputs.files, context);
+        }
+        Ok((check.plan(&request, &inputs)?, inputs))
     }
 
     pub fn start(&self, options: StartOptions<'_>, context: &Context) -> Result<RunEnd, Failure> {
-        let planned = self.plan(context)?;
+        let (planned, inputs) = self.plan_with_inputs(context)?;
         if let Some(end) = admit(&planned, options, context)? {
             return Ok(end);
         }
@@ -130,6 +140,13 @@ impl SavedRun {
             &planned.access.cluster.world,
             forks,
         ))?;
+        let is_confirmed = !options.questions.before_irreversible;
+        borrow_expected(
+            &self.for_runbook().cluster(),
+            &inputs.files,
+            is_confirmed,
+            context,
+        )?;
         // A rollout stores nothing on this machine: only the hosts say what has run.
         if self.origin == PlanOrigin::File {
             mark_used(&runs_dir(context), digest, &planned.plan, context)?;

@@ -13,7 +13,8 @@ use crate::trust::certificates;
 pub struct BorrowedKey {
     /// The CA file next to the key.
     ca: String,
-    key: SecretString,
+    /// None in a plan, which only knows that its run will get the key.
+    key: Option<SecretString>,
 }
 
 impl BorrowedKey {
@@ -23,8 +24,21 @@ impl BorrowedKey {
         CertificateAuthority::load(ca, key.expose_secret())?;
         Ok(Self {
             ca: ca.to_owned(),
-            key,
+            key: Some(key),
         })
+    }
+
+    /// For a plan: it shows what the key would sign, and signs nothing.
+    pub fn unread(ca: &str) -> Self {
+        Self {
+            ca: ca.to_owned(),
+            key: None,
+        }
+    }
+
+    /// The CA file of an [unread](Self::unread) key. The run copies it to a directory that has none.
+    pub fn ca_to_import(&self) -> Option<&str> {
+        self.key.is_none().then_some(&self.ca)
     }
 
     /// Whether the key of the CA file `theirs` is the one that signs for the CA file `own`. A
@@ -39,7 +53,7 @@ pub(super) fn ca_key(spec: &PkiSpec<'_>) -> Result<Option<String>, PkiError> {
     let layout = Layout::new(spec.dir);
     Ok(files::read(&layout.ca().key)?.or_else(|| {
         let borrowed = spec.borrowed_key?;
-        BorrowedKey::fits(&borrowed.ca, &layout.read_ca()?)
-            .then(|| borrowed.key.expose_secret().to_owned())
+        let key = borrowed.key.as_ref()?;
+        BorrowedKey::fits(&borrowed.ca, &layout.read_ca()?).then(|| key.expose_secret().to_owned())
     }))
 }

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use super::change::{CertificateAction, CertificateChange, CertificateId};
 use super::error::PkiError;
-use super::{PkiSpec, backup, borrowed, files};
+use super::{BorrowedKey, PkiSpec, backup, borrowed, files};
 use crate::ca::{CA_DAYS, CertificateAuthority, CertificateUsage, DAY_S, Leaf, ORGANIZATION};
 use crate::fault::CertificateFault;
 use crate::inspect::{CertificateInfo, inspect, is_issued_by, missing_names};
@@ -42,10 +42,12 @@ impl Survey {
         let (finding, state) = check_ca(spec, now)?;
         let checker = LeafChecker {
             spec,
-            can_issue: matches!(state, CaState::Absent | CaState::WithKey(..)),
+            can_issue: !matches!(state, CaState::WithoutKey(_)),
             trust: match &state {
                 CaState::Absent => None,
-                CaState::WithKey(_, trust) | CaState::WithoutKey(trust) => Some(trust),
+                CaState::WithKey(_, trust)
+                | CaState::WithUnreadKey(trust)
+                | CaState::WithoutKey(trust) => Some(trust),
             },
             issuer: match &state {
                 CaState::WithKey(ca, _) => Some(ca.trust()),
@@ -110,6 +112,8 @@ enum CaState {
     /// There is no CA, or only a key without a certificate.
     Absent,
     WithoutKey(Trust),
+    /// The run will borrow the key.
+    WithUnreadKey(Trust),
     /// The issuer, and everything in `ca.crt`: several CAs during a rotation.
     WithKey(Box<CertificateAuthority>, Trust),
 }
@@ -117,7 +121,9 @@ enum CaState {
 fn check_ca(spec: &PkiSpec<'_>, now: i64) -> Result<(Finding, CaState), PkiError> {
     let pair = Layout::new(spec.dir).ca();
     let invalid = |fault| PkiError::invalid(&pair.cert, fault);
-    let (action, state) = match (files::read(&pair.cert)?, borrowed::ca_key(spec)?) {
+    let unread = spec.borrowed_key.and_then(BorrowedKey::ca_to_import);
+    let cert = files::read(&pair.cert)?.or(unread.map(str::to_owned));
+    let (action, state) = match (cert, borrowed::ca_key(spec)?) {
         (None, key) => {
             check_lone_key(&pair, key.as_deref())?;
             (CertificateAction::Create, CaState::Absent)
@@ -138,6 +144,7 @@ fn check_ca(spec: &PkiSpec<'_>, now: i64) -> Result<(Finding, CaState), PkiError
             })?;
             let info = inspect(&cert).map_err(invalid)?;
             let state = match key {
+                None if unread.is_some() => CaState::WithUnreadKey(trust),
                 None => CaState::WithoutKey(trust),
                 Some(key) => {
                     let ca = CertificateAuthority::load(&cert, &key);

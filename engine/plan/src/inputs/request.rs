@@ -44,7 +44,7 @@ pub trait Files {
         false
     }
 
-    /// The CA's key, if the command has read it from a host.
+    /// The CA's key, if the command has read it from a host, or if the plan's run would.
     fn borrowed_ca_key(&self) -> Option<&runbook_pki::BorrowedKey> {
         None
     }

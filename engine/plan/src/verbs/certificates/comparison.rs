@@ -5,7 +5,6 @@ use runbook_model::forecast::NewCertificates;
 use runbook_model::host::MemberSpec;
 use runbook_model::plan::Plan;
 use runbook_model::view::View;
-use runbook_pki::layout::Layout;
 use runbook_pki::{inspect, inspect_all, missing_names};
 
 use super::on_hosts;
@@ -38,7 +37,7 @@ pub(crate) fn new_certificates(
                 continue;
             };
             let old = on_hosts::installed(view, spec, name).and_then(|pem| read(pem));
-            let new = issued(plan, spec, source, request.now)
+            let new = issued(plan, spec, source, request)
                 .or_else(|| read(&request.files.text(source)?))?;
             pairs.push((spec, old, new));
         }
@@ -70,7 +69,7 @@ fn read(pem: &str) -> Option<Certificate> {
 }
 
 /// The certificate that the run itself writes to this path on the control node.
-fn issued(plan: &Plan, spec: &MemberSpec, path: &str, now_s: i64) -> Option<Certificate> {
+fn issued(plan: &Plan, spec: &MemberSpec, path: &str, run: &Request<'_>) -> Option<Certificate> {
     let (request, days) = plan.actions().find_map(|planned| match &planned.action {
         Action::IssueCertificates {
             members,
@@ -92,13 +91,13 @@ fn issued(plan: &Plan, spec: &MemberSpec, path: &str, now_s: i64) -> Option<Cert
     // No certificate outlasts its CA. A new CA lasts longer than the old one.
     let mut actions = plan.actions();
     let has_new_ca = actions.any(|planned| matches!(planned.action, Action::RotateCa { .. }));
-    let ca = Layout::new(&spec.control_pki_dir).read_ca();
+    let ca = on_hosts::stored_ca(run.files, spec);
     let ca_ends = match ca {
         Some(pem) if !has_new_ca => inspect_all(&pem).iter().map(|ca| ca.not_after).max(),
         Some(_) | None => None,
     };
     Some(Certificate {
-        until_s: (now_s + i64::from(days) * DAY_S).min(ca_ends.unwrap_or(i64::MAX)),
+        until_s: (run.now + i64::from(days) * DAY_S).min(ca_ends.unwrap_or(i64::MAX)),
         names: names.cloned().collect(),
     })
 }

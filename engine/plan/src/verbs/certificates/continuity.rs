@@ -42,7 +42,7 @@ pub(super) fn check_others_trust_ca(
     if !context.call.run.checked.restores_data() || is_created(context, &layout.ca().cert) {
         return Ok(());
     }
-    let cas = fingerprints(&layout.read_ca().unwrap_or_default());
+    let cas = fingerprints(&on_hosts::stored_ca(context.call.run.files, spec).unwrap_or_default());
     let mut others = context
         .call
         .run

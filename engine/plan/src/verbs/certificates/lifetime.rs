@@ -53,7 +53,8 @@ impl Lifetime {
             days,
             installed_days,
         } = self;
-        let cas = inspect_all(&on_hosts::stored_ca(spec).unwrap_or_default());
+        let cas =
+            inspect_all(&on_hosts::stored_ca(context.call.run.files, spec).unwrap_or_default());
         let end = match &cas[..] {
             _ if context.view.given_ca.is_some() => String::new(),
             _ if has_new_ca => " in ten years".to_owned(),

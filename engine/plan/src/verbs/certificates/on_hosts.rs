@@ -11,6 +11,7 @@ use runbook_pki::layout::Layout;
 use runbook_pki::{inspect, is_issued_by};
 
 use crate::error::{PlanErrorKind, PlanResult};
+use crate::request::Files;
 use crate::verbs::{VerbContext, refuse};
 
 /// The text of `server.crt`, `peer.crt` or `ca.crt` on the member's host.
@@ -36,14 +37,21 @@ pub(super) fn are_installed(view: &View, spec: &MemberSpec) -> bool {
         .is_some()
 }
 
-/// The text of `ca.crt` on this machine.
-pub(super) fn stored_ca(spec: &MemberSpec) -> Option<String> {
-    Layout::new(&spec.control_pki_dir).read_ca()
+/// The text of `ca.crt` on this machine, once the run has borrowed the CA's key, if it does.
+pub(super) fn stored_ca(files: &dyn Files, spec: &MemberSpec) -> Option<String> {
+    let imported = || Some(files.borrowed_ca_key()?.ca_to_import()?.to_owned());
+    Layout::new(&spec.control_pki_dir)
+        .read_ca()
+        .or_else(imported)
 }
 
 /// The first of the member's certificates that no CA on this machine issued.
-pub(super) fn first_of_unknown_ca(view: &View, spec: &MemberSpec) -> Option<&'static str> {
-    let ca = stored_ca(spec).unwrap_or_default();
+pub(super) fn first_of_unknown_ca(
+    context: &VerbContext<'_>,
+    spec: &MemberSpec,
+) -> Option<&'static str> {
+    let view = context.observed;
+    let ca = stored_ca(context.call.run.files, spec).unwrap_or_default();
     let is_unknown =
         |name: &&str| installed(view, spec, name).is_some_and(|pem| !is_issued_by(pem, &ca));
     ["server.crt", "peer.crt"].into_iter().find(is_unknown)
@@ -51,14 +59,16 @@ pub(super) fn first_of_unknown_ca(view: &View, spec: &MemberSpec) -> Option<&'st
 
 /// Whether the member's host trusts the CA on this machine, and has only certificates from it.
 pub(super) fn have_this_ca(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
-    trusts_this_ca(context, spec) && first_of_unknown_ca(context.observed, spec).is_none()
+    trusts_this_ca(context, spec) && first_of_unknown_ca(context, spec).is_none()
 }
 
 /// Whether the CA file on the member's host has every CA that this machine has.
 pub(super) fn trusts_this_ca(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
     let parse = |pem: &String| runbook_pki::certificates(pem).ok();
     let theirs = installed(context.observed, spec, "ca.crt").and_then(parse);
-    let ours = stored_ca(spec).as_ref().and_then(parse);
+    let ours = stored_ca(context.call.run.files, spec)
+        .as_ref()
+        .and_then(parse);
     theirs
         .zip(ours)
         .is_some_and(|(theirs, ours)| ours.iter().all(|ca| theirs.contains(ca)))
@@ -73,15 +83,17 @@ pub(super) fn check_ca<'a>(
 ) -> PlanResult<()> {
     let is_unreadable = |spec: &&MemberSpec| {
         let path = Layout::new(&spec.control_pki_dir).ca().cert;
-        stored_ca(spec).is_none() && context.call.run.files.exists(&path.display().to_string())
+        stored_ca(context.call.run.files, spec).is_none()
+            && context.call.run.files.exists(&path.display().to_string())
     };
     // `runbook_pki::plan` reports that error.
     if replaced.iter().chain(kept).any(is_unreadable) {
         return Ok(());
     }
-    let unknown =
-        |spec: &&'a MemberSpec| Some((*spec, first_of_unknown_ca(context.observed, spec)?));
-    let without_ca = kept.first().filter(|spec| stored_ca(spec).is_none());
+    let unknown = |spec: &&'a MemberSpec| Some((*spec, first_of_unknown_ca(context, spec)?));
+    let without_ca = kept
+        .first()
+        .filter(|spec| stored_ca(context.call.run.files, spec).is_none());
     // No one can use an expired CA any more, so a new one is allowed.
     let has_valid_ca = |spec: &&&MemberSpec| {
         let mut found = certificates([&spec.host], context.observed).into_iter();
@@ -128,7 +140,7 @@ fn missing_ca_help(context: &VerbContext<'_>, spec: &MemberSpec) -> String {
             false => ", as ca.crt and ca.key",
         };
         (view.facts(host)?.files.get(&key)?.kind != FileKind::Absent).then(|| {
-            format!("the CA's key is on `{host}`, and a run offers to borrow it; to see the plan first, copy {ca} and {key} from there into this directory{names}")
+            format!("the CA's key is on `{host}`, and `exec` borrows it if you agree or pass `--yes`; or copy {ca} and {key} from there into this directory{names}")
         })
     });
     let copy = on_host.unwrap_or_else(|| {

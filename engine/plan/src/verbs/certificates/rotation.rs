@@ -8,7 +8,6 @@ use runbook_model::facts::ProbeRequest;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::installation::Installer;
 use runbook_model::plan::Change;
-use runbook_model::view::View;
 use runbook_pki::layout::Layout;
 use runbook_pki::{CertificateInfo, GivenCa, inspect_all, plan_rotation};
 
@@ -55,7 +54,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let (mut notes, mut installed) = (Vec::new(), None);
     if to == Rotation::Add {
         notes = check_rotation(context, spec)?;
-        installed = ca_to_import(context.observed, spec);
+        installed = ca_to_import(context, spec);
     }
     let (what, mut replaced) = match to {
         Rotation::Add => (
@@ -196,15 +195,17 @@ fn are_foreign(cas: &[CertificateInfo]) -> bool {
 }
 
 /// The CA file on the member's host, if this machine has none.
-fn ca_to_import<'a>(view: &'a View, spec: &MemberSpec) -> Option<&'a String> {
-    installed(view, spec, "ca.crt")
-        .filter(|pem| stored_ca(spec).is_none() && !inspect_all(pem).is_empty())
+fn ca_to_import<'a>(context: &VerbContext<'a>, spec: &MemberSpec) -> Option<&'a String> {
+    installed(context.observed, spec, "ca.crt").filter(|pem| {
+        stored_ca(context.call.run.files, spec).is_none() && !inspect_all(pem).is_empty()
+    })
 }
 
 /// Refuses to replace a CA that runbook didn't create, unless the members would keep working and the
 /// operator allows it. Returns notes for the reviewer.
 fn check_rotation(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Vec<String>> {
-    let ca = stored_ca(spec).or_else(|| ca_to_import(context.observed, spec).cloned());
+    let ca =
+        stored_ca(context.call.run.files, spec).or_else(|| ca_to_import(context, spec).cloned());
     let cas = inspect_all(&ca.unwrap_or_default());
     let key = Layout::new(&spec.control_pki_dir)
         .ca()
@@ -223,8 +224,7 @@ fn check_rotation(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Ve
     if !are_foreign(&cas) {
         // The CA on this machine may belong to another cluster.
         let mut members = context.call.run.members.iter();
-        return match members.find(|member| first_of_unknown_ca(context.observed, member).is_some())
-        {
+        return match members.find(|member| first_of_unknown_ca(context, member).is_some()) {
             Some(member) if !cas.is_empty() => refuse(
                 format!(
                     "no CA in {}/ca.crt issued the certificates of `{}`",
