@@ -11,7 +11,8 @@ pub(super) const LAGGING: &str = "wait until it has caught up";
 pub(super) const MISSING_MEMBERS: &str =
     "add them to the cluster first, or remove them from the inventory group";
 pub(super) const ALREADY_MEMBER: &str = "choose a host that isn't a member yet";
-pub(super) const CLUSTER_EXISTS: &str = "the cluster already exists, so new hosts have to join it";
+pub(super) const CLUSTER_EXISTS: &str =
+    "the cluster already exists, so new hosts have to join it, as with `scale-up.etcdrb`";
 pub(super) const SINGLE_MEMBER: &str =
     "a single member can't stop without an outage: add more members first";
 /// For members that are down, have no leader, or were never promoted.

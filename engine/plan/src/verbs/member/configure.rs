@@ -114,7 +114,9 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             "{manifest} isn't changed: the kubelet would restart etcd at once"
         )));
     }
-    if state == "new" && has_no_data(context, spec) {
+    // Beside a running cluster, `cluster-absent` refuses the run, and no data has to be restored.
+    let serves = |host| context.view.cluster.status(host).is_some();
+    if state == "new" && has_no_data(context, spec) && !context.step_hosts.iter().any(serves) {
         work.requires.extend(earlier_backups(context));
     }
     if let Some(former) = spec.former_addresses.first() {
