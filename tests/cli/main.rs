@@ -52,6 +52,7 @@ mod later_runs;
 mod limits;
 mod local_cluster;
 mod monitor;
+mod new_hosts;
 mod offline;
 mod opaque_programs;
 mod options;

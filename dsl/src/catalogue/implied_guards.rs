@@ -92,6 +92,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         override_name: None,
     },
     ImpliedGuardEntry {
+        name: "runs-as-root",
+        doc: "runbook works as root wherever the run needs that: to create a user, to change packages, to write where the login's user can't, or to change units on a host without polkit",
+        override_name: None,
+    },
+    ImpliedGuardEntry {
         name: "safe-to-restart",
         doc: "nothing on the hosts would do harm when a member stops or starts, or keep it from starting",
         override_name: None,

@@ -65,7 +65,7 @@ pub static VERBS: &[VerbEntry] = &[
         undo: Some(
             "the previous binaries are put back, and package versions that the host's package lists still have; newly installed packages stay",
         ),
-        doc: "installs the etcd binaries from the source that `etcd_install` sets in the inventory",
+        doc: "installs the etcd binaries from the source that `etcd_install` sets in the inventory. Without one, a blank host gets a copy of a member's binaries",
         example: "install etcd",
     },
     VerbEntry {

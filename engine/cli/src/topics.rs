@@ -152,7 +152,7 @@ const INVENTORY_VARIABLES: &[Entry] = &[
     ),
     (
         "etcd_install",
-        "Where etcd comes from: `present` (it's installed already), `package` or `archive`. Default: `present`.",
+        "Where etcd comes from: `present` (it's installed already, or is copied from a member), `package` or `archive`. Default: `present`.",
     ),
     (
         "etcd_archive",
@@ -162,7 +162,10 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "etcd_archive_sha256",
         "Checksum of a single archive. Default: from `SHA256SUMS` next to the archive.",
     ),
-    ("etcd_version", "Version of the `package`."),
+    (
+        "etcd_version",
+        "Version to install from a `package`, or among several archives. Members and hosts that join them keep the cluster's version.",
+    ),
     (
         "etcd_service_manager",
         "`process` starts plain processes, for local trials. Default: `systemd`.",

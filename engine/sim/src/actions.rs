@@ -179,6 +179,9 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             bin_dir,
             version,
         } => install_archive(host, order, archive, sha256, bin_dir, version.as_deref()),
+        Action::CopyBinary {
+            from, source, dest, ..
+        } => copy_binary(model, name, order, from, source, dest),
         Action::MoveDataDir { from, to, aside } => transfer::move_data_dir(host, from, to, aside),
         Action::Download { source, dest } => transfer::download(model, name, source, dest),
         Action::DaemonReload => Ok(false),
@@ -480,6 +483,31 @@ fn install_archive(
     }
     add_tools(host, bin_dir, version.unwrap_or("3.5.16"));
     Ok(host.tools != before)
+}
+
+fn copy_binary(
+    model: &mut Model,
+    name: &HostName,
+    order: &Order,
+    from: &[HostName],
+    source: &str,
+    dest: &str,
+) -> ActionResult {
+    let donors = from.iter().filter_map(|donor| model.hosts.get(donor));
+    let mut tools = donors.flat_map(|donor| &donor.tools);
+    let original = tools.find(|tool| tool.path == source);
+    let copy = Tool {
+        path: dest.to_owned(),
+        ..original
+            .cloned()
+            .ok_or_else(|| format!("no member has `{source}`"))?
+    };
+    let host = model.hosts.get_mut(name).ok_or("no such host")?;
+    back_up(host, order, dest);
+    let is_new = !host.tools.contains(&copy);
+    host.tools.retain(|tool| tool.path != dest);
+    host.tools.push(copy);
+    Ok(is_new)
 }
 
 /// Installs etcd, etcdctl and etcdutl in a directory.

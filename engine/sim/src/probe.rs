@@ -349,7 +349,16 @@ impl SimHost {
 
     fn file_facts(&self, path: &str) -> FileFacts {
         let Some(file) = self.files.get(path) else {
-            return FileFacts::default();
+            let tool = self.tools.iter().find(|tool| tool.path == path);
+            return tool.map_or_else(FileFacts::default, |tool| FileFacts {
+                kind: FileKind::File,
+                mode: 0o755,
+                size: 20 << 20,
+                sha256: Some(runbook_model::facts::sha256(
+                    format!("{} {}", tool.name, tool.version).as_bytes(),
+                )),
+                ..FileFacts::default()
+            });
         };
         let File {
             content,

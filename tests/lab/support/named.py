@@ -103,6 +103,7 @@ NAMES = {
     "write-file": lambda a, _: {("file", a["path"])},
     "copy-file": lambda a, _: {("file", a["copy"])},
     "upload": lambda a, _: {("file", a["dest"])},
+    "copy-binary": lambda a, _: {("file", a["dest"])},
     "install-packages": packages,
     "issue-certificates": certificates,
     "rotate-ca": authority,

@@ -2,7 +2,7 @@
 
 use runbook_etcd::version::Version;
 use runbook_model::advice::{Job, Offer};
-use runbook_model::guard::{Guard, Harm};
+use runbook_model::guard::{Guard, Harm, evaluate, listed_member};
 use runbook_model::plan::{Plan, PlannedGuard};
 use runbook_model::view::View;
 
@@ -28,6 +28,15 @@ impl Obstacle {
     /// The guards that refuse the plan. `view` is what it was made from.
     pub fn from_plan(plan: &Plan, view: &View) -> Vec<Self> {
         let refusing = plan.requires.iter().filter(|guard| guard.refuses());
+        // The operator has chosen the wrong runbook, so its other refusals don't matter.
+        let mut mistaken = refusing.clone();
+        if let Some(planned) = mistaken.find(|one| is_beside_healthy_cluster(&one.guard, view)) {
+            return vec![Self {
+                may_be_fault: false,
+                offers: vec![Offer::Job(Job::ScaleUp { new: Vec::new() })],
+                ..Self::new(planned, plan, view)
+            }];
+        }
         refusing.map(|guard| Self::new(guard, plan, view)).collect()
     }
 
@@ -60,6 +69,18 @@ impl Obstacle {
             offers: jobs.map(Offer::Job).chain(overrides).collect(),
         }
     }
+}
+
+/// Whether the guard wants no cluster on hosts of which some have a healthy one, and the others are new.
+fn is_beside_healthy_cluster(guard: &Guard, view: &View) -> bool {
+    let Guard::ClusterAbsent { members } = guard else {
+        return false;
+    };
+    let (listed, new): (Vec<_>, Vec<_>) =
+        (members.iter().cloned()).partition(|host| listed_member(host, view).is_some());
+    !listed.is_empty()
+        && !new.is_empty()
+        && evaluate(&Guard::ClusterHealthy { members: listed }, view).holds()
 }
 
 /// The run that makes a guard hold, or that the operator probably meant, on a cluster which has no fault.
@@ -139,6 +160,7 @@ const fn is_about_health(guard: &Guard) -> bool {
         | Guard::ForeignFilesKept { .. }
         | Guard::RestoredFrom { .. }
         | Guard::ToolsPresent { .. }
+        | Guard::RunsAsRoot { .. }
         | Guard::RevisionAtLeast { .. }
         | Guard::CertsValid { .. }
         | Guard::CertificatesServed { .. }

@@ -249,6 +249,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
         ),
         // INVARIANT: `parts` puts these into other parts.
         Action::Upload { .. }
+        | Action::CopyBinary { .. }
         | Action::WriteFile {
             content: FileContent::Secret(_),
             ..

@@ -71,6 +71,9 @@ pub fn uploaded_file(action: &Action) -> Option<(&str, &Access)> {
         Action::Upload {
             dest: path, access, ..
         }
+        | Action::CopyBinary {
+            dest: path, access, ..
+        }
         | Action::WriteFile {
             path,
             access,

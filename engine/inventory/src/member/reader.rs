@@ -7,6 +7,7 @@ use runbook_model::host::{
     Scheme, ServiceManager,
 };
 use runbook_model::pod::secret_key;
+use runbook_model::version::Version;
 use runbook_text::literal::is_sha256;
 use serde_json::Value;
 
@@ -400,6 +401,7 @@ impl<'a> MemberReader<'a> {
                 Install::Archive {
                     path: self.control_path(&archive),
                     sha256: self.archive_sha256(),
+                    version: self.archive_version(),
                 }
             }
             _ => Install::Present,
@@ -416,6 +418,21 @@ impl<'a> MemberReader<'a> {
         }
         let path = self.vars.text(&["etcd_archive"]);
         path.map(|found| found.text).unwrap_or_default()
+    }
+
+    fn archive_version(&mut self) -> Option<String> {
+        let (name, var) = self.vars.find(&["etcd_version"])?;
+        let text = self.vars.text(&[name])?.text;
+        let version = Version::parse(&text);
+        if version.is_none() {
+            let kind = ProblemKind::Value {
+                name: name.into(),
+                expected: "a release of etcd, such as 3.6.17".into(),
+                found: Some(printable(&text)),
+            };
+            self.vars.report(kind, &var.origin.location);
+        }
+        version.map(|version| version.to_string())
     }
 
     fn archive_sha256(&mut self) -> Option<String> {

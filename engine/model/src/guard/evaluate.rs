@@ -14,6 +14,7 @@ use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, WRAPPER_HELP};
 use crate::final_changes::objection_to_new_cluster;
 use crate::host::{HostName, MemberSpec};
 use crate::installation::Platform;
+use crate::installation::binary_source::{how_to_install, lacks_source};
 use crate::last_check::Objection;
 use crate::units::bytes;
 use crate::view::View;
@@ -63,6 +64,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::ClusterFormed { members } => members::formed(members, view),
         Guard::ClusterAbsent { members } => cluster_absent(members, view),
         Guard::AccessGranted { members } => access::granted(members, view),
+        Guard::RunsAsRoot { hosts, problem } => access::runs_as_root(hosts, problem, view),
         Guard::DefinitionKept { host, change } => installation::definition_kept(host, change, view),
         Guard::NoStopHook { members } => view.without_stop_hooks(members),
         Guard::FilesUsable { problem, .. } => installation::files_usable(problem),
@@ -448,6 +450,12 @@ fn tools_present(members: &[HostName], tools: &[String], view: &View) -> Verdict
         let help =
             "without a supported package manager, set `etcd_install=archive` and `etcd_archive`";
         return violated_help(observed, help);
+    }
+    let needs_server = tools
+        .iter()
+        .any(|tool| tool.rsplit('/').next() == Some("etcd"));
+    if needs_server && let Some(blank) = members.iter().find(|host| lacks_source(view, host)) {
+        return violated_help(observed, how_to_install(view, blank));
     }
     if tools.iter().all(|tool| tool.contains("etcd")) {
         let help = "install it there, or set `etcd_bin_dir` to the directory that has it";

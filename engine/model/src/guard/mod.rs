@@ -189,6 +189,12 @@ pub enum Guard {
     /// This machine may make every call: authentication is off, or it is logged in as a user with
     /// the role `root`.
     AccessGranted { members: Vec<HostName> },
+    /// runbook works as root on these hosts. The plan only has it if the run would fail otherwise.
+    RunsAsRoot {
+        hosts: Vec<HostName>,
+        /// What the user can't do on the first of them, as in "create the user etcd".
+        problem: String,
+    },
     /// The run replaces no file that runbook didn't write.
     ForeignFilesKept {
         /// The files that the run replaces.

@@ -34,6 +34,7 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
     match guard {
         Guard::Reachable { hosts }
         | Guard::ClocksAgree { hosts }
+        | Guard::RunsAsRoot { hosts, .. }
         | Guard::NoStopHook { members: hosts } => hosts_only(hosts),
         Guard::SnapshotVerified { path, sha256 } => snapshot(path, sha256.clone()),
         Guard::SnapshotHashed { path } | Guard::MembersStartable { path, .. } => {

@@ -12,6 +12,7 @@ use super::members::{serving, silent};
 use crate::cluster::{MemberProbe, MemberStatus};
 use crate::facts::WRAPPER_HELP;
 use crate::host::{HostName, Install, MemberSpec};
+use crate::installation::binary_source::donors;
 use crate::version::Version;
 use crate::view::View;
 
@@ -161,7 +162,8 @@ fn version_to_install(spec: &MemberSpec, view: &View) -> Option<Version> {
         return on_host().or_else(|| running.min());
     }
     if spec.install == Install::Present {
-        return on_host();
+        let copied = donors(view, &spec.host).first().map(|donor| donor.version);
+        return copied.or_else(on_host);
     }
     running
         .min()

@@ -131,6 +131,14 @@ pub struct HostFacts {
     pub container_clusters: Vec<Vec<String>>,
     /// Requested paths that the user isn't allowed to read. The other facts about them prove nothing.
     pub unreadable: BTreeSet<String>,
+    /// Requested directories in which the user can't create anything. For one that doesn't exist, the
+    /// nearest directory above it counts.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unwritable: BTreeSet<String>,
+    /// The user isn't root, and there is no polkit that could let it change units. Known only if
+    /// services were requested.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub units_need_root: bool,
     /// By unit or static pod: a file with its settings that the user isn't allowed to read.
     pub unreadable_settings: BTreeMap<String, String>,
     /// What the logs say about the member, if requested.

@@ -199,7 +199,7 @@ pub enum ServiceManager {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase", tag = "from")]
 pub enum Install {
-    /// They are already on the host.
+    /// They are already on the host. A blank host gets those of a member.
     #[default]
     Present,
     /// The distribution's packages of etcd and its tools, optionally of one version.
@@ -215,6 +215,9 @@ pub enum Install {
         /// `etcd_archive_sha256`: lower-case hex; none: it is in `SHA256SUMS` next to the archive.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         sha256: Option<String>,
+        /// `etcd_version`, as `3.5.16`: the release to choose among the archives.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        version: Option<String>,
     },
 }
 
@@ -224,6 +227,10 @@ impl Install {
         match self {
             Install::Present => None,
             Install::Package { version } => Version::parse(version.as_deref()?),
+            Install::Archive {
+                version: Some(version),
+                ..
+            } => Version::parse(version),
             // Such as `etcd-v3.5.16-linux-amd64.tar.gz`.
             Install::Archive { path, .. } => {
                 Version::parse(path.rsplit('/').next()?.strip_prefix("etcd-")?)

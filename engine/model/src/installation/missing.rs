@@ -1,5 +1,6 @@
 //! Hosts on which nothing would start etcd, and what they need.
 
+use super::binary_source::{donors, how_to_install};
 use super::{Installation, Installer, Runtime};
 use crate::host::{HostName, Install};
 use crate::sight::{Sight, is_set_up};
@@ -98,15 +99,7 @@ pub fn setup_task(view: &View, host: &HostName) -> Option<String> {
         _ if own.spec.install != Install::Present || own.facts.tool("etcd").is_some() => {
             return None;
         }
-        _ => {
-            let mut all = others().filter_map(|other| other.facts.tool("etcd"));
-            let etcd = all.find(|tool| !tool.version.is_empty());
-            let version = etcd
-                .map(|tool| format!(" {}", tool.version))
-                .unwrap_or_default();
-            format!(
-                "copy the binaries of etcd{version} to /usr/local/bin on {host}, or pass `-e etcd_install=package`"
-            )
-        }
+        _ if !donors(view, host).is_empty() => return None,
+        _ => format!("{host} has no etcd: {}", how_to_install(view, host)),
     })
 }

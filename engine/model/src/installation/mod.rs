@@ -1,6 +1,7 @@
 //! How etcd is installed on a host. [`Installation`] decides that from the facts, and everything else
 //! asks it. It is never stored, so it is as fresh as the view that it comes from.
 
+pub mod binary_source;
 mod client_move;
 mod container;
 mod dependencies;

@@ -297,6 +297,23 @@ pub enum Action {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         version: Option<String>,
     },
+    /// Copies one of etcd's binaries from a member's host, through the control host. It's renamed
+    /// into place once its digest matches.
+    CopyBinary {
+        /// `etcd`, `etcdctl` or `etcdutl`.
+        name: String,
+        /// The hosts that have this file. The first one that can send it does.
+        from: Vec<HostName>,
+        /// Absolute path on those hosts, without links or scripts.
+        source: String,
+        /// Absolute path.
+        dest: String,
+        /// Lower-case hex.
+        sha256: String,
+        /// Bytes.
+        size: u64,
+        access: Access,
+    },
     /// Creates the CA and certificates on the control host.
     IssueCertificates {
         /// Directory on the control host.

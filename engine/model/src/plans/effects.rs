@@ -44,6 +44,22 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
             };
             write_file(host, dest, access, file);
         }
+        Action::CopyBinary {
+            dest,
+            sha256,
+            size,
+            access,
+            ..
+        } => {
+            let file = FileFacts {
+                kind: FileKind::File,
+                size: *size,
+                sha256: Some(sha256.clone()),
+                ours: true,
+                ..FileFacts::default()
+            };
+            write_file(host, dest, access, file);
+        }
         Action::SetAccess { path, change, .. } => set_access(host, path, change),
         Action::Tree { path, change } => change_tree(host, path, change),
         Action::CopyOver {

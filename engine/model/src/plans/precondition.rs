@@ -83,6 +83,12 @@ pub fn preconditions(action: &Action, earlier: &[&Action]) -> Vec<Precondition> 
             sha256: None,
         });
     }
+    if let Action::CopyBinary { dest, sha256, .. } = action {
+        all.push(Precondition::File {
+            path: dest.clone(),
+            sha256: Some(sha256.clone()),
+        });
+    }
     all.retain(|precondition| !precondition.is_touched_by(earlier));
     all
 }

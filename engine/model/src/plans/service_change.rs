@@ -48,6 +48,7 @@ macro_rules! service_fields {
             | Action::PutBack { .. }
             | Action::InstallPackages { .. }
             | Action::InstallArchive { .. }
+            | Action::CopyBinary { .. }
             | Action::IssueCertificates { .. }
             | Action::RestoreSecrets { .. }
             | Action::RotateCa { .. }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that can't build its case fails")]
 
 mod api_servers;
+mod blank_hosts;
 mod certificates;
 mod comparisons;
 mod confirmation;

@@ -274,6 +274,7 @@ fn installed_version_must_not_damage_data() {
     view.specs.get_mut(&host(1)).unwrap().install = Install::Archive {
         path: "/srv/etcd-v3.6.2-linux-amd64.tar.gz".to_owned(),
         sha256: None,
+        version: None,
     };
     assert_refused(&check(&view), &["3.6.2", "use 3.6.17"]);
     view.specs.get_mut(&host(1)).unwrap().install = Install::Package { version: None };

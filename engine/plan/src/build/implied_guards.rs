@@ -13,7 +13,7 @@ use runbook_model::pod::STOP_HOOK;
 use runbook_model::program::LOSE_QUORUM;
 use runbook_model::view::View;
 
-use super::{PlanBuilder, pods, snapshot_warnings};
+use super::{PlanBuilder, pods, privileges, snapshot_warnings};
 use crate::guards::{
     CORRUPT_SNAPSHOT, OTHER_CLUSTER, REPLACE_FILES_OVERRIDE, SEVERAL_CLUSTERS_OVERRIDE,
     WITHOUT_HASH_OVERRIDE, WITHOUT_LOGIN,
@@ -34,6 +34,8 @@ impl PlanBuilder<'_> {
             requires.extend(self.installation_guard());
         }
         requires.extend(self.restart_refusal());
+        let as_root = privileges::guard(self.earlier_steps(), self.observed);
+        requires.extend(as_root.map(|guard| self.implied_guard(guard, Place::default())));
         let undecided = std::mem::take(&mut self.undecided);
         for guard in undecided
             .into_iter()
@@ -264,6 +266,7 @@ pub(crate) fn implied_guard(
         Guard::FilesUsable { members, .. } => format!("files-usable({})", join_names(members)),
         Guard::SafeToRestart { members } => format!("safe-to-restart({})", join_names(members)),
         Guard::AccessGranted { members } => format!("access-granted({})", join_names(members)),
+        Guard::RunsAsRoot { hosts, .. } => format!("runs-as-root({})", join_names(hosts)),
         Guard::SnapshotHashed { path } => format!("snapshot-hashed({path})"),
         Guard::SnapshotOwned { path, .. } => format!("snapshot-owned({path})"),
         Guard::SnapshotUncorrupted { snapshot } => format!("snapshot-uncorrupted({snapshot})"),

@@ -40,6 +40,6 @@ pub(super) fn is_about_programs(planned: &PlannedGuard) -> bool {
 const fn installs(action: &Action) -> bool {
     matches!(
         action,
-        Action::InstallArchive { .. } | Action::InstallPackages { .. }
+        Action::InstallArchive { .. } | Action::InstallPackages { .. } | Action::CopyBinary { .. }
     )
 }

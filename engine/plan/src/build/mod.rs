@@ -28,6 +28,7 @@ mod peer_trust;
 mod pod_joins;
 mod pod_restarts;
 mod pods;
+mod privileges;
 mod questions;
 mod reinstalled_hosts;
 mod repeated_restore;
@@ -341,7 +342,10 @@ impl<'a> PlanBuilder<'a> {
             &self.items,
             &self.hazards,
         ));
-        warnings.extend(warnings::services_without_root(self.observed, &self.items));
+        let needs_root = |planned: &PlannedGuard| matches!(planned.guard, Guard::RunsAsRoot { .. });
+        if !requires.iter().any(needs_root) {
+            warnings.extend(warnings::services_without_root(self.observed, &self.items));
+        }
         warnings.extend(warnings::futile_starts(self.observed, &self.items));
         warnings.extend(warnings::other_datastores(self.observed));
         warnings.extend(client_port_warning(self.observed));

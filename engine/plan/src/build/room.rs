@@ -126,6 +126,9 @@ fn file_change<'a>(action: &'a Action, facts: &HostFacts) -> Option<FileChange<'
         Action::Upload {
             dest, size, sha256, ..
         } => write(dest, size.unwrap_or(0), sha256.as_ref()),
+        Action::CopyBinary {
+            dest, size, sha256, ..
+        } => write(dest, *size, Some(sha256)),
         Action::CopyOver { source, dest, .. }
         | Action::CopyFile {
             path: source,

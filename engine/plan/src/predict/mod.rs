@@ -119,6 +119,12 @@ impl Prediction {
             Action::InstallArchive {
                 bin_dir, version, ..
             } => self.add_tools(host, bin_dir, bin_dir, version.as_deref()),
+            Action::CopyBinary {
+                name, from, dest, ..
+            } => {
+                self.apply_to_host(host, action);
+                self.copy_tool(host, name, from, dest);
+            }
             Action::RestoreDataDir {
                 initial_cluster, ..
             } => {
@@ -203,6 +209,19 @@ impl Prediction {
             let server_dir =
                 found.map_or(dir, |(spec, facts)| etcd_packages::server_dir(spec, facts));
             self.add_tools(host, server_dir, dir, version.as_deref());
+        }
+    }
+
+    /// A copy can do what its original can.
+    fn copy_tool(&mut self, host: &HostName, name: &str, from: &[HostName], dest: &str) {
+        let original = from
+            .iter()
+            .find_map(|from| self.view.facts(from)?.tool(name));
+        if let Some(original) = original.cloned()
+            && let Some(Ok(facts)) = self.view.hosts.get_mut(host)
+        {
+            let path = dest.to_owned();
+            facts.tools.insert(0, Tool { path, ..original });
         }
     }
 

@@ -98,6 +98,9 @@ impl PreparedRequest<'_> {
         if walk::uses(&self.runbook, Verb::IssueCertificates) {
             needs.merge(verbs::source_needs(view));
         }
+        if walk::uses(&self.runbook, Verb::Install) {
+            needs.merge(verbs::copied_binaries::needs_after(view));
+        }
         if walk::uses(&self.runbook, Verb::Setting) {
             needs.merge(verbs::api_setting::needs_after(view));
         }

@@ -9,8 +9,8 @@ use runbook_model::version::Version;
 
 use super::file::{PlannedUpload, disk_path, remove_uploaded, upload_file};
 use super::{
-    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, joining_version, refuse,
-    restore_version, runtime, starting_version, unchanged,
+    ActionDraft, VerbCall, VerbContext, Work, changes, copied_binaries, digest_only,
+    joining_version, refuse, restore_version, runtime, starting_version, unchanged,
 };
 use crate::error::{PlanErrorKind, PlanResult, SpannedError, quoted};
 use crate::etcd_packages::{self, ETCD_PACKAGES, without_pattern};
@@ -22,7 +22,7 @@ const PACKAGE_DIRS: [&str; 2] = [etcd_packages::BIN_DIR, "/bin"];
 /// Debian's package keeps the data in a directory below this one.
 const PACKAGE_HOME: &str = "/var/lib/etcd";
 /// The binaries in a release archive.
-const TOOLS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+pub(super) const TOOLS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let spec = call.member()?;
@@ -63,20 +63,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let wanted = target_version(context, spec)?;
     let from_inventory = match &spec.install {
-        Install::Present => {
-            check_installed(context, spec, wanted)?;
-            return Ok(Work {
-                requires: vec![Guard::ToolsPresent {
-                    members: vec![spec.host.clone()],
-                    tools: vec!["etcd".to_owned()],
-                }],
-                details: vec![
-                    "nothing is installed: the inventory says that etcd is already there (etcd_install=present)"
-                        .to_owned(),
-                ],
-                ..Work::default()
-            });
-        }
+        Install::Present => return without_source(context, spec, wanted),
         Install::Package { version } => version.clone(),
         Install::Archive { .. } => spec.install.version().map(|version| version.to_string()),
     };
@@ -86,9 +73,14 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         _ => None,
     };
     let mut work: Work = match &spec.install {
-        Install::Archive { path, sha256 } => {
+        Install::Archive {
+            path,
+            sha256,
+            version,
+        } => {
+            let version = wanted.as_deref().or(version.as_deref());
             let install = |context: &VerbContext<'_>| {
-                install_archive(context, spec, path, sha256.as_deref(), wanted.as_deref())
+                install_archive(context, spec, path, sha256.as_deref(), version)
             };
             install(context).or_else(|problem| without_archive(context, install, problem))?
         }
@@ -121,6 +113,29 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             .extend(starting_version::note_on_install(context, spec, asked));
     }
     Ok(work)
+}
+
+/// The inventory names no source, so the host has to have etcd, or get it from a member.
+fn without_source(
+    context: &VerbContext<'_>,
+    spec: &MemberSpec,
+    wanted: Option<String>,
+) -> PlanResult<Work> {
+    if let Some(work) = copied_binaries::work(context, spec, wanted.as_deref()) {
+        return Ok(work);
+    }
+    check_installed(context, spec, wanted)?;
+    Ok(Work {
+        requires: vec![Guard::ToolsPresent {
+            members: vec![spec.host.clone()],
+            tools: vec!["etcd".to_owned()],
+        }],
+        details: vec![
+            "nothing is installed: the inventory says that etcd is already there (etcd_install=present)"
+                .to_owned(),
+        ],
+        ..Work::default()
+    })
 }
 
 /// A host that only may be blank can do without an archive, if it has the right version now.

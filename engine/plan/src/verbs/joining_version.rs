@@ -5,7 +5,7 @@ use runbook_model::host::{Install, MemberSpec};
 use runbook_model::version::Version;
 use runbook_model::view::View;
 
-use super::{VerbContext, refuse};
+use super::{VerbContext, copied_binaries, refuse};
 use crate::error::PlanResult;
 use crate::request::Files;
 use crate::{archives, etcd_packages, member};
@@ -32,11 +32,9 @@ pub(super) fn choose(context: &VerbContext<'_>, spec: &MemberSpec, cluster: Vers
     if matches!(spec.install, Install::Package { .. }) && !has_lists {
         return cluster;
     }
-    closest(
-        cluster,
-        &available(spec, context.facts, context.call.run.files),
-    )
-    .unwrap_or(cluster)
+    let mut versions = available(spec, context.facts, context.call.run.files);
+    versions.extend(copied_binaries::versions(context));
+    closest(cluster, &versions).unwrap_or(cluster)
 }
 
 /// The installed version, and those that the inventory's way of installing offers.

@@ -8,6 +8,7 @@ pub(crate) mod auth;
 mod bump;
 pub(crate) mod certificates;
 mod cluster;
+pub(crate) mod copied_binaries;
 mod copy;
 mod data;
 pub(crate) mod directory;

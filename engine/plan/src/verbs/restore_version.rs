@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 
 use runbook_model::host::{Install, MemberSpec};
+use runbook_model::installation::binary_source::how_to_install;
 use runbook_model::version::Version;
 use runbook_snapshot::MinorVersion;
 
-use super::{VerbContext, refuse};
+use super::{VerbContext, copied_binaries, refuse};
 use crate::error::PlanResult;
 use crate::{archives, etcd_packages, member};
 
@@ -63,9 +64,10 @@ pub(super) fn choose(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
         .unwrap_or_default();
     let versions = Vec::from_iter(offered.iter().map(Version::to_string)).join(", ");
     let (found, help) = match (&spec.install, offered.is_empty()) {
-        (Install::Present, true) => ("it has none, and the inventory doesn't say how to install it".to_owned(), format!("{ARCHIVE}{needed}")),
+        (Install::Present, true) => ("it has none, and the inventory doesn't say how to install it".to_owned(), how_to_install(context.observed, &spec.host)),
         (Install::Package { .. }, true) => ("its package lists offer none".to_owned(), format!("set `etcd_version` to the version of its package; or {ARCHIVE}{needed}")),
         (Install::Archive { path, .. }, true) => (format!("there is no release archive for it at `{path}`"), "set `etcd_archive` to a file with a release's own name, such as etcd-v3.6.17-linux-amd64.tar.gz".to_owned()),
+        (Install::Archive { version: Some(named), .. }, false) => (format!("`etcd_version` is {named}"), format!("set it to a release of etcd{needed} in `etcd_archive`, or remove it")),
         (_, false) => (format!("only {versions} is at hand"), format!("{ARCHIVE}{needed}")),
     };
     refuse(
@@ -81,7 +83,14 @@ fn offered(
     installed: Option<Version>,
 ) -> Vec<Version> {
     let mut all = match (&spec.install, spec.install.version()) {
-        (Install::Present, _) => Vec::new(),
+        (Install::Present, _) => copied_binaries::versions(context),
+        // The archive is looked for later, with a better error.
+        (
+            Install::Archive {
+                version: Some(_), ..
+            },
+            Some(version),
+        ) => vec![version],
         (Install::Archive { path, .. }, _) => {
             archives::versions(context.call.run.files, path, &context.facts.arch)
         }

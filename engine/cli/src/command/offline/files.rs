@@ -37,7 +37,7 @@ impl AssumedFiles {
         let mut files = Self::default();
         for spec in members.iter().chain(fresh) {
             files.pki_dirs.insert(spec.control_pki_dir.clone());
-            if let Install::Archive { path, sha256 } = &spec.install {
+            if let Install::Archive { path, sha256, .. } = &spec.install {
                 files.add_archives(path, sha256.as_deref(), versions);
             }
         }

@@ -92,10 +92,21 @@ contents() {
   head -q -c "$limit" -- "$@"
 }
 
+# tell_unwritable INDEX PATH: reports a directory in which the user can create nothing, and which it
+# can't create either.
+# Frames: `unwritable INDEX`.
+tell_unwritable() {
+  [ "$WHO" != 0 ] || return 0
+  above=$2
+  while [ ! -e "${above:-/}" ] && [ "${above%/*}" != "$above" ]; do above=${above%/*}; done
+  [ ! -d "${above:-/}" ] || [ -w "${above:-/}" ] || frame unwritable "$1"
+}
+
 # names INDEX PATH: up to 64 names in a directory.
 # Frames: `names INDEX`, each name followed by a NUL; or `broken-link INDEX` or `not-a-dir INDEX`, with
 # the path that is in the way.
 names() {
+  tell_unwritable "$@"
   if [ ! -d "$2" ]; then
     path=$2
     while [ "${path%/*}" != "$path" ] && [ ! -e "$path" ] && [ ! -L "$path" ]; do path=${path%/*}; done

@@ -99,6 +99,10 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
                 .is_linked = true
         }
         "names" => answers.read_names(frame),
+        "unwritable" => {
+            let dir = frame.subject(&answers.request.dirs);
+            answers.facts.unwritable.extend(dir.cloned());
+        }
         "broken-link" => answers.read_obstacle(frame, Obstacle::BrokenLink),
         "not-a-dir" => answers.read_obstacle(frame, Obstacle::File),
         "tree" => answers.read_tree(frame),

@@ -67,6 +67,7 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
         "base" => answers.read_base(&frame.text()),
         "os" => answers.facts.os = parse_os(&frame.text()),
         "coreutils" | "systemd" => answers.read_version(frame),
+        "units-need-root" => answers.facts.units_need_root = true,
         "users" => answers.read_users(&frame.payload),
         "groups" => answers.facts.groups = frame.text().lines().map(str::to_owned).collect(),
         "sysctl" => answers.read_sysctl(frame),

@@ -27,13 +27,23 @@ base() {
 }
 
 # versions: of the programs whose age decides whether a host can be changed.
-# Frames: `coreutils` and `systemd`, each with the output of `--version`.
+# Frames: `coreutils` and `systemd`, each with the output of `--version`; `units-need-root`.
 versions() {
   frame coreutils
   printf '%s\n' "${known_coreutils:-$(stat --version 2>/dev/null)}"
   [ "$systemd" = 1 ] || return 0
   frame systemd
   printf '%s\n' "${known_systemd:-$(systemctl --version)}"
+  [ "$WHO" = 0 ] || may_change_units || frame units-need-root
+}
+
+# systemd asks polkit about every user but root. A script or a setuid file in place of systemctl may
+# get root's permissions in its own way.
+may_change_units() {
+  [ ! -e /usr/share/dbus-1/system-services/org.freedesktop.PolicyKit1.service ] || return 0
+  ! command -v pkcheck >/dev/null || return 0
+  control=$(command -v systemctl) || return 0
+  [ -u "$control" ] || ! is_binary "$control"
 }
 
 # Frames: `users`, with those that exist, each followed by a NUL.

@@ -135,7 +135,7 @@ impl Action {
             Action::InstallPackages { packages } => {
                 (Host, true, system(SystemChange::Etcd { packages }))
             }
-            Action::InstallArchive { .. } => {
+            Action::InstallArchive { .. } | Action::CopyBinary { .. } => {
                 (Host, true, system(SystemChange::Etcd { packages: &[] }))
             }
             Action::Reboot { .. } => (Host, true, system(SystemChange::Reboot)),

@@ -78,6 +78,7 @@ fn is_preparation(action: &Action) -> bool {
         | Action::RemoveCreated { .. }
         | Action::InstallPackages { .. }
         | Action::InstallArchive { .. }
+        | Action::CopyBinary { .. }
         | Action::IssueCertificates { .. }
         | Action::DaemonReload
         | Action::TrialRestore { .. }

@@ -97,7 +97,9 @@ fn changed_item(action: &Action) -> Option<&str> {
         | Action::RemoveUpload { path }
         | Action::RemoveCreated { path, .. }
         | Action::PutBack { path } => Some(path),
-        Action::Upload { dest, .. } | Action::CopyOver { dest, .. } => Some(dest),
+        Action::Upload { dest, .. }
+        | Action::CopyOver { dest, .. }
+        | Action::CopyBinary { dest, .. } => Some(dest),
         Action::Sysctl { name, .. } => Some(name),
         Action::CopyFile { copy, .. } => Some(copy),
         Action::Service { unit, .. }

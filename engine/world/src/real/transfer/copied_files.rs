@@ -1,9 +1,13 @@
-//! Files that a plan copies from one host to another. Their text only passes through memory.
+//! Files that a plan copies from one host to another. A text only passes through memory, because it may
+//! have secrets.
 
+use runbook_backups::TemporaryFile;
 use runbook_model::action::{Action, FileContent};
 use runbook_model::facts::{FileQuery, ProbeRequest};
+use runbook_model::host::HostName;
 use runbook_model::patch::{FilePatch, SIZE_LIMIT};
 use runbook_run::world::Observe as _;
+use runbook_snapshot::Sha256;
 
 use crate::real::world::RealWorld;
 
@@ -20,6 +24,43 @@ impl RealWorld {
                 *content = FileContent::Text(text);
             }
         }
+    }
+
+    /// Fetches a file from the first of these hosts that still has it with this digest.
+    pub(crate) async fn fetch_binary(
+        &self,
+        hosts: &[HostName],
+        path: &str,
+        sha256: &str,
+    ) -> Result<TemporaryFile, String> {
+        let mut failures = Vec::new();
+        for host in hosts {
+            match self.fetch_with_digest(host, path).await {
+                Ok((file, found)) if found == sha256 => return Ok(file),
+                Ok(_) => failures.push(format!(
+                    "on `{host}`, it has changed since the plan was made"
+                )),
+                Err(why) => failures.push(format!("on `{host}`: {why}")),
+            }
+        }
+        Err(format!(
+            "`{path}` cannot be copied: {}",
+            failures.join("; ")
+        ))
+    }
+
+    async fn fetch_with_digest(
+        &self,
+        host: &HostName,
+        path: &str,
+    ) -> Result<(TemporaryFile, String), String> {
+        let fetched = self.fetch_upload(host, path).await;
+        let fetched = fetched.map_err(|error| error.to_string())?;
+        let file = fetched.reopen().map_err(|error| error.to_string())?;
+        let hashed = tokio::task::spawn_blocking(move || Sha256::from_reader(file)).await;
+        let hashed = hashed.map_err(|error| error.to_string())?;
+        let (digest, _) = hashed.map_err(|error| error.to_string())?;
+        Ok((fetched, digest.hex()))
     }
 
     async fn copied_text(&self, patch: &FilePatch) -> Option<String> {

@@ -6,14 +6,14 @@ use std::io::Read;
 use std::ops::Range;
 use std::sync::Arc;
 
-use runbook_backups::Codec;
+use runbook_backups::{Codec, TemporaryFile};
 use runbook_host::{FileUpload, OwnFiles, PartKey, SMALL_UPLOAD, UploadStep};
 use runbook_model::action::{Action, FileContent, Outcome};
 use runbook_model::facts::HostError;
 use runbook_run::world::Progress;
 use runbook_snapshot::{Sha256, VerifiedSnapshot};
 use tokio::io::AsyncWriteExt;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::file_sender::send_file;
 use super::own_files::Candidates;
@@ -38,6 +38,8 @@ pub(crate) struct UploadSource {
     own: Option<OwnFiles>,
     /// The last 32 bytes of a verified snapshot, in hex.
     trailing_hash: Option<String>,
+    /// Set if the file came from another host. It's deleted once it was sent.
+    _fetched: Option<Arc<TemporaryFile>>,
 }
 
 impl UploadSource {
@@ -107,6 +109,10 @@ impl OrderExecutor<'_> {
                 };
                 sources.push(source_in_memory(index, path, text.expose().as_bytes()));
             }
+            match self.open_binary(index, action).await {
+                Ok(copied) => sources.extend(copied),
+                Err(reason) => return (sources, Some(FailedSource { index, reason })),
+            }
             let Action::Upload {
                 source,
                 sha256,
@@ -166,6 +172,34 @@ impl OrderExecutor<'_> {
             return (sources, Some(FailedSource { index, reason }));
         }
         (sources, None)
+    }
+
+    /// None unless the action copies a binary from another host.
+    async fn open_binary(
+        &self,
+        index: usize,
+        action: &Action,
+    ) -> Result<Option<UploadSource>, String> {
+        let Action::CopyBinary {
+            from,
+            source,
+            sha256,
+            size,
+            ..
+        } = action
+        else {
+            return Ok(None);
+        };
+        let fetching = Box::pin(self.world.fetch_binary(from, source, sha256));
+        let fetched = timeout_at(self.deadline, fetching).await;
+        let file =
+            fetched.map_err(|_| format!("fetching `{source}` exceeded the time limit"))??;
+        let path = file.path().display().to_string();
+        let opened = open_source(index, path, Some(sha256.clone()), Some(*size));
+        Ok(Some(UploadSource {
+            _fetched: Some(Arc::new(file)),
+            ..opened.map_err(|error| error.to_string())?
+        }))
     }
 
     async fn send_ready(
@@ -475,6 +509,7 @@ fn open_source(
         content,
         own: None,
         trailing_hash: None,
+        _fetched: None,
     })
 }
 
@@ -501,5 +536,6 @@ fn source_in_memory(index: usize, path: &str, bytes: &[u8]) -> UploadSource {
         content: Some(bytes.to_vec()),
         own: None,
         trailing_hash: None,
+        _fetched: None,
     }
 }
