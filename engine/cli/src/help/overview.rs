@@ -98,7 +98,7 @@ Main jobs:
   deploy       Create a cluster on the inventory's hosts
   scale-up     Add the inventory's new hosts to the cluster
   scale-down   Remove members
-  replace      Replace a failed member
+  replace      Replace a member
   backup       Save a verified snapshot
   restore      Rebuild all members from a backup
   status       Show the cluster's health

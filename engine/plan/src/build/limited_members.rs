@@ -43,6 +43,14 @@ pub(super) fn refuse_dropped_work(step: &Step, hosts: &[HostName]) -> PlanResult
     .map_err(|problem| problem.at(call.span))
 }
 
+fn refuse_half_replacement(successors: &[HostName]) -> PlanResult<()> {
+    let names = join_names(successors);
+    refuse(
+        format!("the run would remove a member, but `--limit` keeps {names} from joining"),
+        format!("omit `--limit`, or add {names} to it"),
+    )
+}
+
 impl PlanBuilder<'_> {
     /// `hosts` are all of the step's hosts, also those outside the limit.
     pub(super) fn check_limit_on_members(
@@ -50,6 +58,7 @@ impl PlanBuilder<'_> {
         step: &Step,
         hosts: &[HostName],
     ) -> PlanResult<()> {
+        self.check_removal_after_join(step, hosts)?;
         let mut excluded = hosts.to_vec();
         excluded.retain(|host| !self.prepared.is_allowed(host));
         if excluded.is_empty() || !step.when.is_empty() {
@@ -75,6 +84,26 @@ impl PlanBuilder<'_> {
         Ok(())
     }
 
+    /// A successor may join before the old member leaves.
+    fn check_removal_after_join(&self, step: &Step, hosts: &[HostName]) -> PlanResult<()> {
+        if self.kept_from_joining.is_empty() || hosts.is_empty() || !step.when.is_empty() {
+            return Ok(());
+        }
+        let Some(call) = step
+            .calls
+            .iter()
+            .find(|call| call.verb == Verb::RemoveMember)
+        else {
+            return Ok(());
+        };
+        if let Some(leaving) = call.arguments.get("of")
+            && eval_hosts(&self.scope(&self.prediction.view), leaving)?.is_empty()
+        {
+            return Ok(());
+        }
+        refuse_half_replacement(&self.kept_from_joining).map_err(|problem| problem.at(call.span))
+    }
+
     fn keep_from_joining(&mut self, mut hosts: Vec<HostName>) -> PlanResult<()> {
         hosts.retain(|host| listed_member(host, &self.prediction.view).is_none());
         if hosts.is_empty() {
@@ -83,10 +112,7 @@ impl PlanBuilder<'_> {
 
         let names = join_names(&hosts);
         if self.has_changed(|_, action| action.removed_member().is_some()) {
-            return refuse(
-                format!("the run would remove a member, but `--limit` keeps {names} from joining"),
-                format!("omit `--limit`, or add {names} to it"),
-            );
+            return refuse_half_replacement(&hosts);
         }
         self.warn(format!("`--limit` keeps {names} from joining"));
         self.kept_from_joining.extend(hosts);

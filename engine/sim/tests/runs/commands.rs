@@ -9,6 +9,7 @@ use runbook_dsl::checked::{CheckedRunbook, SourceText};
 use runbook_dsl::{Loader, LoaderError};
 use runbook_inventory::{Inventory, Overrides};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::binary_source::donors;
 use runbook_model::plan::{EMBEDDED, Plan};
 use runbook_model::view::View;
 use runbook_plan::{
@@ -154,7 +155,15 @@ impl<W: Observe> Observer for Hosts<W> {
             self.declared.clone_from(&specs);
         }
         self.rounds += 1;
-        Ok(observe(&self.world, prepared.needs(), &specs, 50).await)
+        let view = observe(&self.world, prepared.needs(), &specs, 50).await;
+        if specs.keys().all(|host| donors(&view, host).is_empty()) {
+            return Ok(view);
+        }
+
+        // A blank host needs the digests of the members' binaries.
+        let mut needs = prepared.needs().clone();
+        needs.merge(prepared.needs_after(&view));
+        Ok(observe(&self.world, &needs, &specs, 50).await)
     }
 
     async fn discover(&mut self, view: &View) -> Option<BTreeMap<HostName, MemberSpec>> {

@@ -21,7 +21,7 @@ use crate::refusals::exec::check_shipped;
 #[rustfmt::skip] // a row a line
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("replace", "Remove it", "the removal may have arrived, although it was reported as failed"),
-    ("replace", "Join", "etcd only adds a member once the old one is removed, and only then is its configuration known"),
+    ("replace", "Join", "on the same host, etcd only adds a member once the old one is removed, and only then is its configuration known"),
     ("restore", "Start etcd", "clients may have written to the members that did start"),
     ("recover-majority", "Start it", "clients may have written to the new cluster"),
     ("recover-majority", "Store the backup", "only an injected fault fails it: a store that doesn't work is a warning"),
@@ -92,7 +92,7 @@ fn write_ca(dir: &Path) {
 }
 
 /// An alarm stops writes, but no vote.
-fn working_voters(model: &Model) -> usize {
+pub fn working_voters(model: &Model) -> usize {
     let works = |host: &&HostName| {
         let member = model.running_member(host);
         member.is_some_and(|data| !data.is_learner()) && model.leader_of(host).is_some()
@@ -101,7 +101,7 @@ fn working_voters(model: &Model) -> usize {
 }
 
 /// Runs the plan, and then its rollback if that is possible.
-fn ending(model: &Model, plan: &Plan, prepare: impl FnOnce(&SimWorld)) -> (RunEnd, Model) {
+pub fn ending(model: &Model, plan: &Plan, prepare: impl FnOnce(&SimWorld)) -> (RunEnd, Model) {
     run(async {
         let world = SimWorld::new(model.clone());
         prepare(&world);
@@ -116,7 +116,7 @@ fn ending(model: &Model, plan: &Plan, prepare: impl FnOnce(&SimWorld)) -> (RunEn
     })
 }
 
-fn fail_for_good(world: &SimWorld, step: &PlanStep, host: &HostName, action: usize) {
+pub fn fail_for_good(world: &SimWorld, step: &PlanStep, host: &HostName, action: usize) {
     let order = OrderRef {
         host: host.clone(),
         step: step.number,

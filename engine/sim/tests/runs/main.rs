@@ -33,6 +33,7 @@ mod preflight;
 mod random_faults;
 mod refusals;
 mod rehearsal;
+mod replacement;
 mod restore;
 mod rollback;
 mod rolling;
