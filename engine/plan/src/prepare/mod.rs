@@ -75,6 +75,10 @@ impl PreparedRequest<'_> {
     pub fn needs_after(&self, view: &View) -> Needs {
         let mut needs = self.needs.clone();
         for (step, host) in self.host_value_uses() {
+            // The control node has no facts, so it's only asked for the values of shell commands.
+            if host.is_here() && !host_values::are_used_by(step) {
+                continue;
+            }
             // Errors are reported when the step is planned.
             if let Ok(of_step) = step_needs(self, step, &host, Some(view)) {
                 needs.merge(of_step);
