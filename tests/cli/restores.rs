@@ -104,6 +104,10 @@ fn deploy_starts_no_empty_cluster_beside_its_backups() {
         let mut terminal = cluster.sandbox.on_terminal(&[], &words);
         terminal.wait_for("Continue anyway");
         terminal.type_line(line);
+        if line == "y" {
+            terminal.wait_for("Run deploy");
+            terminal.type_line("y");
+        }
         terminal.wait().0
     };
 

@@ -115,6 +115,8 @@ fn status_leads_to_a_kept_directory_if_the_member_has_no_data() {
 
     let status = ends_with(3, &cluster, "status");
     assert!(status.contains(&source), "{status}");
-    ends_with(0, &cluster, &format!("repair --yes {source}"));
+    let text = ends_with(0, &cluster, &format!("repair --yes {source}"));
     assert_eq!(count(&cluster, "late"), 5);
+    // There was no data to replace.
+    assert!(!text.contains("choice:"), "{text}");
 }

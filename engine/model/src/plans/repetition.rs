@@ -28,6 +28,7 @@ impl Action {
             | Action::CopyOver { .. }
             | Action::CopyFile { .. }
             | Action::Upload { .. }
+            | Action::CopyBinary { .. }
             | Action::PutBack { .. }
             | Action::InstallArchive { .. }
             // These recognize their own unfinished work, and never overwrite data.

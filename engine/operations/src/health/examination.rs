@@ -38,7 +38,7 @@ const QUICK_SNAPSHOT_BYTES: u64 = 64 << 20;
 /// The values of `-e` that say which data to use. They are no variables of the cluster.
 const SNAPSHOT: &str = "snapshot";
 const LEASES: &str = "leases";
-pub(super) const DATA_COPY: &str = "etcd_data_copy";
+pub(crate) const DATA_COPY: &str = "etcd_data_copy";
 /// The parameters of a restore that `status` and `repair` take, too.
 pub(super) const KEPT_BY_REPAIR: [&str; 2] = [SNAPSHOT, LEASES];
 

@@ -32,7 +32,7 @@ pub(super) fn remember_permission(plan: &Plan, context: &Context) {
     }
 }
 
-/// Whether a saved plan signs with a key that isn't here.
+/// Whether a plan signs with a key that isn't here.
 pub(super) fn is_missing(plan: &Plan) -> bool {
     missing_key(plan, &RunState::default()).is_some()
 }

@@ -32,6 +32,7 @@ impl Consent {
         if plan.has_prompt_from(0)
             || later_runs.any(|later| later.asks && later.when.is_none())
             || borrows_certificate
+            || super::ca_key::is_missing(plan)
         {
             Self::Always
         } else if start_question(plan, true).is_some() {

@@ -140,7 +140,7 @@ impl SavedRun {
             &planned.access.cluster.world,
             forks,
         ))?;
-        let is_confirmed = !options.questions.before_irreversible;
+        let is_confirmed = !options.questions.before_changes;
         borrow_expected(
             &self.for_runbook().cluster(),
             &inputs.files,

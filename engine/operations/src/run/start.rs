@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::event::RunEnd;
+use runbook_model::plan::Plan;
 use runbook_report::plan::summarize;
 use runbook_report::text::escape;
 
@@ -10,6 +11,7 @@ use super::consent::{ask, no_terminal, question_before_start};
 use super::supervise::{Questions, Supervision, Work};
 use super::{ca_key, new_backups, results, start_at};
 use crate::context::{Context, Failure, Notice, RunStart, exit};
+use crate::health::examination::DATA_COPY;
 use crate::inputs::backups::try_bucket;
 use crate::inputs::command_line::continuation_flags;
 use crate::inputs::command_line::unstored_flags;
@@ -145,7 +147,7 @@ pub(super) fn execute_plan(
                 &plan,
                 context,
             ),
-            cluster_flags: whole_cluster(&request, &access).flags(context),
+            cluster_flags: whole_cluster(&request, &plan, &access).flags(context),
             is_cleanup: false,
         },
         cluster: plan.cluster.clone(),
@@ -173,11 +175,15 @@ pub(super) fn execute_plan(
     Ok(end)
 }
 
-/// Other commands don't know the runbook's parameters.
-fn whole_cluster(request: &RunbookRequest, access: &HostAccess) -> ClusterRequest {
+/// Other commands don't know the runbook's parameters, and mustn't use the data that it was given.
+fn whole_cluster(request: &RunbookRequest, plan: &Plan, access: &HostAccess) -> ClusterRequest {
+    let given = access.extra.parameters.keys();
+    let planned = plan.parameters.iter().map(|parameter| &parameter.name);
+    let mut names: Vec<_> = given.chain(planned).map(String::as_str).collect();
+    names.push(DATA_COPY);
+
     let mut cluster = request.cluster();
-    let parameters: Vec<_> = access.extra.parameters.keys().map(String::as_str).collect();
-    cluster.inventory.variables.remove(&parameters);
+    cluster.inventory.variables.remove(&names);
     cluster
 }
 

@@ -91,6 +91,10 @@ fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextS
             steps.choices.extend(way_back(tracker, cluster));
             steps
         }
+        // For a repair, a start is a test. It examines the cluster again, and then has its own advice.
+        RunEnd::Failed { .. } if tracker.is_brief && plan.runbook == "start" => {
+            NextSteps::default()
+        }
         RunEnd::Failed { .. } if plan.is_backup() => after_failed_backup(cluster, &hint),
         RunEnd::Failed { .. } => match &tracker.why_not_resume {
             Some(why) => instead_of_resume(command(UNLOCK), why),
