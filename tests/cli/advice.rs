@@ -16,7 +16,7 @@ use crate::support::Sandbox;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// Options of other programs that texts mention.
-const FOREIGN_OPTIONS: [&str; 46] = [
+const FOREIGN_OPTIONS: [&str; 47] = [
     "--ignore-not-found",
     "--purge",
     "--decrypt",
@@ -31,6 +31,7 @@ const FOREIGN_OPTIONS: [&str; 46] = [
     "--all-namespaces",
     "--for",
     "--patch-file",
+    "--patches",
     "--subresource",
     "--type",
     "--consistency",

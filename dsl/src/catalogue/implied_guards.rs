@@ -93,7 +93,7 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
     },
     ImpliedGuardEntry {
         name: "runs-as-root",
-        doc: "runbook works as root wherever the run needs that: to create a user, to change packages, to write where the login's user can't, or to change units on a host without polkit",
+        doc: "the run works as root wherever the run needs that: to create a user, to change packages, to write where the login's user can't, or to change units on a host without polkit",
         override_name: None,
     },
     ImpliedGuardEntry {

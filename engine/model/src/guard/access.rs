@@ -37,7 +37,7 @@ pub(super) fn runs_as_root(hosts: &[HostName], problem: &str, view: &View) -> Ve
         }
     }
     let Some(((host, user), others)) = unprivileged.split_first() else {
-        return holds("runbook works as root");
+        return holds("the run works as root");
     };
     let others: Vec<_> = others.iter().map(|(host, _)| format!("`{host}`")).collect();
     let elsewhere = if others.is_empty() {
