@@ -112,3 +112,12 @@ fn deploy_says_how_to_install_etcd_and_installs_the_inventorys_version() {
         assert!(said.contains(expected), "{version}: {said}");
     }
 }
+
+#[test]
+fn a_replacement_without_its_member_has_one_error() {
+    let sandbox = crate::support::Sandbox::new();
+    sandbox.write("one.inv", b"[etcd]\netcd1 ansible_connection=local\n");
+    let output = sandbox.runbook(&["exec", "replace", "-i", "one.inv", "--dry-run"]);
+    output.assert_stderr(10, &["the parameter `member` has no value"]);
+    assert!(!output.stderr.contains("has no host"), "{}", output.stderr);
+}

@@ -10,8 +10,9 @@ const RESTORE: &str = "exec restore --yes --override restore-over-live --reason 
 
 /// The words after `choice: runbook`, without the inventory, which `ends_with` adds.
 fn printed_choice(cluster: &LocalCluster, text: &str) -> String {
-    let (_, rest) = text.split_once("choice: runbook ").expect(text);
-    let (command, _) = rest.split_once(" TEXT").expect(text);
+    assert!(text.contains("choice: runbook "), "{text}");
+    let (_, rest) = text.split_once("choice: runbook ").unwrap();
+    let (command, _) = rest.split_once(" TEXT").unwrap();
     let inventory = format!(" -i {}.inv", cluster.ports.len());
     assert!(command.contains(&inventory), "{command}");
     command.replace(&inventory, "") + " test --yes"
@@ -43,6 +44,7 @@ fn the_printed_command_brings_every_write_back_and_says_what_it_loses() {
     put(&cluster, "after", 3);
     let plan = ends_with(0, &cluster, &format!("{back} --dry-run"));
     assert!(plan.contains("Loses 3 new keys"), "{plan}");
+    assert!(!plan.contains("another cluster"), "{plan}");
     ends_with(0, &cluster, &back);
     let counts = ["early", "late", "after"].map(|prefix| count(&cluster, prefix));
     assert_eq!(counts, [2, 5, 0]);

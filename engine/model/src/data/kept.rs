@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::action::aside_within;
 use crate::host::{HostName, MemberSpec};
+use crate::snapshot_name::SnapshotName;
 use crate::stored::{LoggedWrite, StoredData, StoredLog};
 use crate::units::bytes;
 use crate::view::View;
@@ -42,6 +43,15 @@ pub fn siblings(spec: &MemberSpec, path: &str, view: &View) -> Vec<MemberSpec> {
         Some(member_in(other, &path, view))
     };
     others.filter_map(sibling).collect()
+}
+
+/// Whether the snapshot is an old data directory beside a member's own, and so of this cluster's past.
+pub fn is_kept(snapshot: &SnapshotName, view: &View) -> bool {
+    snapshot.on_host().is_some_and(|named| {
+        let path = named.path.trim_end_matches('/');
+        let dir = view.data_dir(&HostName::new(&named.host));
+        dir.is_some_and(|dir| dir.aside.iter().any(|kept| kept == path))
+    })
 }
 
 /// The run's ID, if `path` is where a run has moved `dir`.

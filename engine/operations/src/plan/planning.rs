@@ -335,7 +335,7 @@ fn announce_found(given: &Path, found: &Path, context: &Context) {
     let name = escape(&found.display().to_string());
     if found.ends_with("snap/db") {
         context.warn_once(&format!(
-            "only the database `{name}` is used: writes that are only in its WAL aren't restored"
+            "only the database `{name}` is used: writes that are only in its WAL aren't restored. They are if you name an old data directory on a member's host, as `HOST:/PATH`"
         ));
     } else if found != given {
         context.inform(format!("using the snapshot {name}"));

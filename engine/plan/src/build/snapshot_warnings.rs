@@ -1,6 +1,7 @@
 //! Warnings about snapshots: whose data they hold, and what they lack.
 
 use runbook_model::agreement::Agreement;
+use runbook_model::data::kept;
 use runbook_model::facts::FileKind;
 use runbook_model::guard::ReplacedFile;
 use runbook_model::guard::{SnapshotOwner, listed_member, snapshot_owner};
@@ -99,8 +100,11 @@ pub(super) fn of_run(
     let checked = prepared.request.checked;
     let mut out = Vec::new();
     if checked.restores_data() {
-        let valid = view.snapshots.values().filter(|f| f.refused.is_empty());
-        out.extend(valid.flat_map(|found| source_warnings(found, view)));
+        for (path, found) in &view.snapshots {
+            if found.refused.is_empty() && !kept::is_kept(&path.as_str().into(), view) {
+                out.extend(source_warnings(found, view));
+            }
+        }
         out.extend(other_ca_warning(view, afterwards));
         out.extend(
             view.snapshots

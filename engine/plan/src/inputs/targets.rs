@@ -83,10 +83,6 @@ pub(crate) fn resolve_some(
                             )
                         }));
                     }
-                    // A parameter without a value, which was already reported.
-                    PlanErrorKind::UnknownHost { ref name, .. }
-                        if !problems.is_empty()
-                            && runbook.parameters().iter().any(|p| p.name.value == *name) => {}
                     _ => problems.push(problem),
                 }
                 Vec::new()

@@ -268,6 +268,13 @@ pub(crate) fn prepare_watching<'a>(
     let mut errors: Vec<PlanError> = Vec::new();
     for problem in problems {
         let error = PlanError::new(problem, request.checked);
+        // A parameter without a value, which an earlier error reports, is taken for a host's name.
+        if let PlanErrorKind::UnknownHost { name, .. } = error.kind()
+            && !errors.is_empty()
+            && (request.checked.parameters().iter()).any(|p| p.name.value == *name)
+        {
+            continue;
+        }
         // Each guard that omits its members would report their group again.
         let is_of_group = matches!(error.kind(), PlanErrorKind::UnknownGroup { .. });
         let is_same =

@@ -82,15 +82,7 @@ fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextS
         _ if end.is_declined() => NextSteps::default(),
         // The reason of a refusal says what to do.
         RunEnd::Refused { .. } => NextSteps::default(),
-        RunEnd::Done { .. } => {
-            let mut steps = NextSteps::default();
-            // A repair goes on by itself.
-            if !tracker.is_brief {
-                steps = rejoin_pods(plan, cluster);
-            }
-            steps.choices.extend(way_back(tracker, cluster));
-            steps
-        }
+        RunEnd::Done { .. } => after_success(tracker, plan, cluster),
         // For a repair, a start is a test. It examines the cluster again, and then has its own advice.
         RunEnd::Failed { .. } if tracker.is_brief && plan.runbook == "start" => {
             NextSteps::default()
@@ -141,6 +133,17 @@ fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextS
         )),
         RunEnd::Stuck { .. } => after_failed_undo(plan, flags),
     }
+}
+
+fn after_success(tracker: &Tracker, plan: &Plan, cluster: &str) -> NextSteps {
+    // A repair goes on by itself.
+    let mut steps = if tracker.is_brief {
+        NextSteps::default()
+    } else {
+        rejoin_pods(plan, cluster)
+    };
+    steps.choices.extend(way_back(tracker, cluster));
+    steps
 }
 
 /// `--yes` has paused at the question about a new CA. The second time, it answers.

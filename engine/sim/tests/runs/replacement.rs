@@ -33,7 +33,7 @@ impl Site {
         let (fresh, old) = (specs.into_iter())
             .map(|spec| (spec.host.clone(), spec))
             .partition(|(name, _)| *name == host(members + 1));
-        let events = events.iter().map(|(n, event)| (host(*n), event.clone()));
+        let events = events.iter().map(|(n, event)| (host(*n), *event));
         let state = InitialState {
             members: old,
             fresh,

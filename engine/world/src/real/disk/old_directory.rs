@@ -13,7 +13,7 @@ use crate::frame;
 use crate::real::world::RealWorld;
 
 /// As long as the shipped runbooks allow for saving a snapshot.
-const REPLAY_LIMIT: Duration = Duration::from_mins(30);
+const REPLAY_LIMIT: Duration = Duration::from_secs(30 * 60);
 
 impl RealWorld {
     /// False if the host can't be asked. Whatever reads the path next reports that.

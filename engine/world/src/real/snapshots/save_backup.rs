@@ -59,10 +59,7 @@ impl OrderExecutor<'_> {
 
         let mut source = world.source_cluster(spec);
         source.purpose = *purpose;
-        let mut faults = faults.clone();
-        if RunBackup::parse(path).is_some() {
-            faults.extend(keys.ignored_settings());
-        }
+        let mut faults = with_ignored_settings(faults, path, keys);
         if let Some(sources) = secrets {
             match Box::pin(world.seal_secrets(spec, sources, dest, &mut faults)).await {
                 Ok(sealed) => {
@@ -232,6 +229,15 @@ impl OrderExecutor<'_> {
     fn warn(&self, text: String) {
         drop(self.progress.send(Progress::Warning(text)));
     }
+}
+
+/// The plan's `faults`, and those of the store's settings. A file of its own doesn't use those.
+fn with_ignored_settings(faults: &[String], path: &Path, keys: &BackupKeys) -> Vec<String> {
+    let mut faults = faults.to_vec();
+    if RunBackup::parse(path).is_some() {
+        faults.extend(keys.ignored_settings());
+    }
+    faults
 }
 
 /// Why a routine backup fails although it was saved. A resumed run finds its backup in the store, so
