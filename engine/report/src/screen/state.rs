@@ -45,6 +45,9 @@ impl State {
         if has(Cause::Nospace) {
             return bad(out_of_space(view), &[Cause::Nospace, Cause::NearQuota]);
         }
+        if let Some(text) = at_quota(view) {
+            return bad(text, &[]);
+        }
         if Health::new(view, findings) == Health::DataInDoubt {
             let members = serving(view);
             let text = format!("Writes work, but the data may be wrong or incomplete ({members}).");
@@ -129,6 +132,19 @@ fn leaderless(view: &View) -> Option<String> {
         quorum(now.voters),
         now.voters
     ))
+}
+
+/// etcd only raises NOSPACE when it refuses a write, so a full database may have no alarm yet.
+fn at_quota(view: &View) -> Option<String> {
+    view.cluster.serving().find_map(|(host, status)| {
+        let size = status.db_size.unsigned_abs();
+        let quota = view.quota(host).filter(|quota| size >= *quota)?;
+        Some(format!(
+            "The next write will fail: {host} has reached its quota ({} of {}).",
+            bytes(size),
+            bytes(quota)
+        ))
+    })
 }
 
 fn out_of_space(view: &View) -> String {

@@ -265,6 +265,24 @@ fn more_than_seven_members() {
 }
 
 #[test]
+fn a_full_database_without_an_alarm() {
+    let view = view(|_, status| {
+        status.db_size = 9 << 20;
+        status.quota = Some(8 << 20);
+    });
+    let diagnosed = Diagnosed {
+        view: &view,
+        findings: &[],
+        warnings: &[],
+        advice: &status::Advice::default(),
+    };
+    assert_eq!(
+        Screen::for_cluster(diagnosed, TERMINAL, false).state(),
+        "The next write will fail: etcd1 has reached its quota (9.0 MiB of 8.0 MiB).\n"
+    );
+}
+
+#[test]
 fn members_with_old_addresses() {
     assert_snapshot!(render(&view(|_, s| {
         for member in s.members.iter_mut().flatten().skip(1) {
