@@ -1,4 +1,9 @@
 //! Recognizes an inventory in another checkout of the same repository.
+//!
+//! An inventory is identified by its path below the directory that has `.git`, or else
+//! `ansible.cfg`, so that every checkout counts as the same inventory. Outside a repository, the
+//! file's name has to do. A recorded path doesn't count if it leads to another file nearby, because
+//! that is another cluster's inventory.
 
 use std::path::Path;
 

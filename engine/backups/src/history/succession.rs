@@ -9,6 +9,9 @@
 //! - The new snapshot has the previous backup's last write, or its newest key.
 //! - The new snapshot has the Job object with which a CronJob took the previous backup.
 //!
+//! The first kind of evidence compares a member's uptime with the time since the previous backup.
+//! That is why all control nodes that take backups need synchronized clocks.
+//!
 //! The result is never printed. It sets the timeline in the new backup's manifest.
 
 use super::witnesses::Continuity;

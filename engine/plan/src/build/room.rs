@@ -1,5 +1,8 @@
-//! Follows the free space on each host through the plan. It predicts what `keep.sh` in `engine/world`
-//! will do with the files that the run replaces or removes.
+//! Follows the free space on each host through the plan. It predicts what `keep.sh` in
+//! `engine/host` will do with the files that the run replaces or removes.
+//!
+//! The host decides how much space has to stay free. The planner's probe and each action both ask
+//! `room.sh` there, so the plan and the run follow the same rule.
 
 use runbook_dsl::catalogue::Verb;
 use runbook_model::action::Action;

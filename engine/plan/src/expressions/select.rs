@@ -166,6 +166,8 @@ fn may_write(host: &HostName, view: &View) -> bool {
 }
 
 /// A running member may serve from a database that was deleted, or have a WAL without its end.
+/// Such a survivor can't be stopped before its snapshot is saved, so a recovery may lose the writes
+/// that it acknowledges afterward, and needs `discard-data`.
 fn has_data_after_stop(host: &HostName, view: &View) -> bool {
     if view.runtime(host).is_some_and(Runtime::loses_data_on_stop) {
         return false;

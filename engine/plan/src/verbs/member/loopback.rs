@@ -1,4 +1,8 @@
 //! etcd's default peer URL is on `localhost`, where no other host reaches the member.
+//!
+//! An existing member with such a URL has to move before others can join it. A new host with that
+//! default and no data doesn't count as installed (`installation/discovery.rs` in `engine/model`),
+//! so it gets its address from the inventory.
 
 use runbook_model::endpoint_url::is_loopback;
 use runbook_model::host::MemberSpec;
