@@ -121,3 +121,17 @@ fn a_file_may_appear_while_the_run_waits() {
         }
     }
 }
+
+/// Nothing else would show that a share isn't mounted, unless fstab lists it.
+#[runbook_test::needs(server)]
+#[test]
+fn a_quiet_backup_warns_of_a_new_directory_but_not_of_a_new_store() {
+    let cluster = LocalCluster::new(1, 1);
+    for (place, warns) in [("to=share/new/a.db", true), ("to=new", false)] {
+        let words = ["exec", "backup", "-i", "1.inv", "--quiet", "-e", place];
+        let output = cluster.sandbox.runbook(&words);
+        output.assert_stderr(0, &[]);
+        let text = output.stdout + &output.stderr;
+        assert_eq!(text.contains("creates the directory"), warns, "{text}");
+    }
+}

@@ -30,9 +30,16 @@ impl PlanBuilder<'_> {
             return None;
         }
         match files.check_creatable(dest) {
-            Ok(Some(dir)) => self.explain(format!(
-                "the run creates the directory {dir} on the control node"
-            )),
+            Ok(Some(dir)) => {
+                let text = format!("the run creates the directory {dir} on the control node");
+                // A backup may be meant for a share that isn't mounted. A new store is the usual case.
+                let is_backup = matches!(action, Action::SaveSnapshot { .. });
+                if is_backup && matches!(name.location(), Location::Local) {
+                    self.warn(text);
+                } else {
+                    self.explain(text);
+                }
+            }
             Ok(None) => {}
             Err(problem) => return Some(problem),
         }
