@@ -248,6 +248,7 @@ pub(crate) async fn first_sample(
     let first = Box::pin(world.sample(spec, FIRST_READ_MS)).await?;
     Some(Box::new(Vitals {
         first,
+        first_at_ms: world.now_ms(),
         second: None,
     }))
 }
@@ -258,8 +259,13 @@ async fn second_samples<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View, is
         .values()
         .filter(|spec| view.needs_second_sample(&spec.host, is_deep));
     let mut suspects: Vec<_> = suspects.cloned().collect();
-    if !suspects.is_empty() {
-        world.sleep(PAUSE_MS).await;
+    let vitals = suspects
+        .iter()
+        .filter_map(|spec| view.vitals.get(&spec.host));
+    if let Some(first_at_ms) = vitals.map(|vitals| vitals.first_at_ms).max() {
+        world
+            .sleep(pause_left_ms(first_at_ms, world.now_ms()))
+            .await;
     }
     for _ in 0..SLOW_READS {
         let mut tasks = JoinSet::new();
@@ -274,6 +280,24 @@ async fn second_samples<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View, is
                 .entry(spec.host.clone())
                 .and_modify(|vitals| vitals.second = Some(sample));
             suspects.extend(is_late.then_some(spec));
+        }
+    }
+}
+
+/// The logins and probes since the first sample count toward the pause.
+fn pause_left_ms(first_at_ms: i64, now_ms: i64) -> u64 {
+    let passed_ms = u64::try_from(now_ms - first_at_ms).unwrap_or(0);
+    PAUSE_MS.saturating_sub(passed_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_samples_are_a_whole_pause_apart_even_if_the_clock_goes_back() {
+        for (now_ms, left_ms) in [(5_000, 1_500), (6_200, 300), (9_000, 0), (1_000, 1_500)] {
+            assert_eq!(pause_left_ms(5_000, now_ms), left_ms);
         }
     }
 }

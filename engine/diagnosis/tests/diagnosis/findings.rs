@@ -315,6 +315,7 @@ fn sampled(first: (RaftRead, f64), second: (RaftRead, f64)) -> View {
         }),
     };
     let vitals = Vitals {
+        first_at_ms: 0,
         first: sample(first, 100.0),
         second: Some(sample(second, 103.0)),
     };

@@ -70,7 +70,12 @@ fn only_a_member_without_a_put_since_its_start_has_its_database_read() {
                 }),
             };
             let second = None;
-            view.vitals.insert(host(n), Vitals { first, second });
+            let vitals = Vitals {
+                first,
+                first_at_ms: 0,
+                second,
+            };
+            view.vitals.insert(host(n), vitals);
         }
     });
     assert_eq!(members_in_doubt(&view), [&host(2)]);

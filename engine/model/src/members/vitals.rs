@@ -32,6 +32,8 @@ pub struct Sample {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Vitals {
     pub first: Sample,
+    /// When the first sample had arrived, in milliseconds since the epoch.
+    pub first_at_ms: i64,
     /// Only taken if the first one is suspect.
     pub second: Option<Sample>,
 }
