@@ -15,7 +15,7 @@ use runbook_model::guard::{Verdict, verdict_on_gaps};
 use runbook_model::host::HostName;
 use runbook_model::plan::{PlanItem, PlanStep, PlannedGuard};
 use runbook_model::stored::DiskReading;
-use runbook_model::view::View;
+use runbook_model::view::{Needs, View};
 
 use super::guards::{evaluate_planned, refusal_reason};
 use super::{Executor, RunError};
@@ -247,7 +247,12 @@ impl Executor {
         step: Option<usize>,
         effects: &[DataEffect],
     ) -> Result<Option<RunFailure>, RunError> {
-        let Some(mut view) = self.view_of(stake, None).await? else {
+        // The last check comes next, and can use this look if it has these answers, too.
+        let also = Needs {
+            further_answers: self.gate.last_check.is_due(effects),
+            ..Needs::default()
+        };
+        let Some(mut view) = self.view_of(stake, None, also).await? else {
             return Ok(Some(RunFailure::Interrupted));
         };
         if let Some(failure) = self.lost_reason(stake, &view) {
@@ -255,7 +260,10 @@ impl Executor {
         }
         // The snapshot is only read if a member has changed since the plan.
         if stake.snapshot().is_some() && !self.unaccepted(stake, &view).hosts.is_empty() {
-            match self.view_of(stake, stake.snapshot()).await? {
+            match self
+                .view_of(stake, stake.snapshot(), Needs::default())
+                .await?
+            {
                 Some(again) => view = again,
                 None => return Ok(Some(RunFailure::Interrupted)),
             }
@@ -285,6 +293,7 @@ impl Executor {
         &mut self,
         stake: &Stake,
         snapshot: Option<&str>,
+        also: Needs,
     ) -> Result<Option<Arc<View>>, RunError> {
         let mut needs = stake.needs(&self.plan.members);
         if stake.snapshot() != snapshot {
@@ -298,6 +307,7 @@ impl Executor {
         needs
             .snapshots
             .extend(saved.map(|path| (path.into(), None)));
+        needs.merge(also);
         let view = self.fresh_view(&[], needs).await?;
         for (host, probe) in view.iter().flat_map(|view| &view.cluster.members) {
             if matches!(probe, MemberProbe::Serving(_)) || probe.has_no_leader() {

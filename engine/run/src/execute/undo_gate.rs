@@ -9,7 +9,7 @@ use runbook_model::guard::verdict_on_gaps;
 use runbook_model::host::HostName;
 use runbook_model::plan::PlanStep;
 use runbook_model::reasons::StopReason;
-use runbook_model::view::View;
+use runbook_model::view::{Needs, View};
 
 use super::gate::{Look, unreachable};
 use super::{Executor, RunError};
@@ -67,7 +67,7 @@ impl Executor {
         let stake = self.undo_stake();
         let may_stop_again = hosts.iter().any(|host| self.stops_member(step, host));
         if self.gate.undo.is_due(&effects) && (may_stop_again || !stake.hosts.is_empty()) {
-            let Some(view) = self.view_of(&stake, None).await? else {
+            let Some(view) = self.view_of(&stake, None, Needs::default()).await? else {
                 return Ok(Some(RunFailure::Interrupted));
             };
             let (hosts, kept) = (hosts.to_vec(), Kept::Others);
