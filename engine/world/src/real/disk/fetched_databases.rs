@@ -57,6 +57,11 @@ pub(crate) struct FetchedDatabase {
 }
 
 impl FetchedDatabase {
+    /// `sent` answers a request for the stamp.
+    pub(super) fn is_unchanged(&self, sent: &Sent) -> bool {
+        sent.stamp.as_ref().map(|stamp| &stamp.digest) == Some(&self.stamp)
+    }
+
     /// The file whose keys can be read: its salvage, if it has one.
     pub async fn readable(&self) -> Arc<TemporaryFile> {
         Arc::clone(
@@ -128,8 +133,7 @@ impl RealWorld {
     ) -> Result<(Sent, Option<Arc<FetchedDatabase>>), DiskError> {
         let sent = self.fetch_part(spec, DatabasePart::Stamp).await?;
         let known = self.state.settings.fetched_databases.last(spec).await;
-        let now = sent.stamp.as_ref().map(|stamp| &stamp.digest);
-        let known = known.filter(|known| Some(&known.stamp) == now);
+        let known = known.filter(|known| known.is_unchanged(&sent));
         Ok((sent, known))
     }
 

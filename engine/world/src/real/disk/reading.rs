@@ -14,6 +14,7 @@ use runbook_snapshot::{KeyHistory, StreamDigest, VerifiedSnapshot, VerifyError, 
 use super::disk_blocks::{BLOCK_BYTES, Blocks};
 use super::disk_error::DiskError;
 use super::disk_files::{Sent, text};
+use super::fetched_databases::FetchedDatabase;
 use super::fetched_logs::LAST_ENTRY;
 use super::log_receiver::LogOptions;
 use crate::etcd::DiskSnapshot;
@@ -63,17 +64,39 @@ impl RealWorld {
     }
 
     async fn read_whole(&self, spec: &MemberSpec) -> Result<(StoredData, Sent), DiskError> {
-        let Some(fetched) = self.fetch_whole(spec).await? else {
-            return Ok((StoredData::default(), self.fetch_log(spec, 0).await?));
+        let (fetched, end) = match self.unchanged_with_log(spec).await? {
+            Some(known) => known,
+            None => {
+                let Some(fetched) = self.fetch_whole(spec).await? else {
+                    return Ok((StoredData::default(), self.fetch_log(spec, 0).await?));
+                };
+                // The database is verified while the WAL travels, and remembers the result.
+                let (_, end) = tokio::join!(fetched.examined(), self.fetch_log(spec, LAST_ENTRY));
+                (fetched, end?)
+            }
         };
-        let (examined, end) = tokio::join!(fetched.examined(), self.fetch_log(spec, LAST_ENTRY));
         let stored = StoredData {
             changed_s: fetched.changed_s,
-            ..examined?.0
+            ..fetched.examined().await?.0
         };
-        let sent = self.extend_log(spec, end?, stored.sound_database(), LogOptions::default());
+        let sent = self.extend_log(spec, end, stored.sound_database(), LogOptions::default());
         let sent = sent.await?;
         Ok((stored, sent))
+    }
+
+    /// The database that this command has fetched, if it is unchanged, and the WAL's last file. Both
+    /// take one round trip together.
+    async fn unchanged_with_log(
+        &self,
+        spec: &MemberSpec,
+    ) -> Result<Option<(Arc<FetchedDatabase>, Sent)>, DiskError> {
+        let Some(known) = self.state.settings.fetched_databases.last(spec).await else {
+            return Ok(None);
+        };
+        let options = LogOptions::default();
+        let sent = self.fetch_with_log(spec, DatabasePart::Stamp, LAST_ENTRY, options);
+        let sent = sent.await?;
+        Ok(known.is_unchanged(&sent).then_some((known, sent)))
     }
 
     /// The database's header, and the WAL from the database's last entry on.
