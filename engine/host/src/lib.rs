@@ -15,6 +15,7 @@
 //! | `disk` | sends a member's data |
 //! | `etcdctl` | connects etcdctl to the host's member, for a runbook's own command |
 //! | `link` | adds the functions that a script calls |
+//! | `kept_functions` | leaves out those that an open shell has already |
 //! | `frame`, `names`, `quote`, `text` | the format of answers, checks of paths and names, quoting, and escaping |
 
 mod action;
@@ -22,6 +23,7 @@ mod disk;
 mod etcdctl;
 mod frame;
 mod inspect;
+mod kept_functions;
 mod link;
 mod lock;
 mod names;
@@ -37,7 +39,8 @@ pub use disk::{
     send_block, send_data, send_part, send_raft_snapshot, send_upload,
 };
 pub use frame::Frame;
-pub use inspect::{PassedTests, member_tests, test_answers};
+pub use inspect::{PassedTests, is_outdated, member_tests, test_answers};
+pub use kept_functions::KeptFunctions;
 pub use lock::{LockCommand, lock};
 pub use names::{BadValue, path_component};
 pub use order::{

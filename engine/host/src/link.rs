@@ -1,10 +1,13 @@
-//! Puts the shell libraries in front of a program, without their comments and unused functions.
+//! Puts the shell libraries in front of a program, without their comments, indentation and unused
+//! functions.
 //!
 //! After a pause, TCP sends only about 14 KB before it waits for an answer. So a program that is
 //! sent with whole libraries takes two round trips instead of one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use crate::quote::escape;
 
 /// A function, or a line outside of any function.
 struct Item {
@@ -39,11 +42,31 @@ pub(super) fn link(libraries: &[&'static str], main: &str) -> String {
     texts.chain([main]).collect()
 }
 
+/// The start of `text`, if that is a function that was linked. An order has its functions in quotes.
+pub(super) fn leading_function(text: &str) -> Option<&str> {
+    let (name, rest) = text.split_at(text.find(|c| !is_name(c))?);
+    if !rest.starts_with("() {") {
+        return None;
+    }
+    let parsed = parsed();
+    let functions = parsed.values().flat_map(|libraries| {
+        let indexes = libraries.functions.get(name).into_iter().flatten();
+        indexes.map(|index| &libraries.items[*index].text)
+    });
+    let mut forms = functions.flat_map(|function| [function.clone(), escape(function)]);
+    let found = forms.find(|form| text.starts_with(form))?;
+    Some(&text[..found.len()])
+}
+
+/// A run links hundreds of programs with the same few libraries.
+fn parsed() -> MutexGuard<'static, BTreeMap<Vec<&'static str>, Arc<Libraries>>> {
+    static PARSED: Mutex<BTreeMap<Vec<&str>, Arc<Libraries>>> = Mutex::new(BTreeMap::new());
+    PARSED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 impl Libraries {
-    /// A run links hundreds of programs with the same few libraries.
     fn parse_once(texts: &[&'static str]) -> Arc<Self> {
-        static PARSED: Mutex<BTreeMap<Vec<&str>, Arc<Libraries>>> = Mutex::new(BTreeMap::new());
-        let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut parsed = parsed();
         let entry = parsed.entry(texts.to_vec());
         Arc::clone(entry.or_insert_with(|| Arc::new(Self::parse(texts))))
     }
@@ -96,7 +119,7 @@ fn items(library: &'static str) -> Vec<Item> {
         };
         if head.is_some_and(|(_, rest)| rest == "\n") {
             for line in lines.by_ref() {
-                item.text.push_str(line);
+                item.text.push_str(without_indentation(line));
                 if line == "}\n" {
                     break;
                 }
@@ -107,6 +130,16 @@ fn items(library: &'static str) -> Vec<Item> {
     items
 }
 
+/// Inner braces keep theirs, so that a script's functions can still be told apart, as in the debug log.
+fn without_indentation(line: &str) -> &str {
+    let bare = line.trim_start_matches(' ');
+    if bare.starts_with('}') || bare.contains("() {") {
+        line
+    } else {
+        bare
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -115,7 +148,7 @@ mod tests {
     fn keeps_what_is_called_and_leaves_the_program_alone() {
         let library = "# About.\nX=1\n\na() {\n  # Why.\n  b\n}\nb() { \"${X}_c\"; }\napt_c() { :; }\nd() {\n  a\n}\n";
         let main = "a '\n# data\n\ne() {\n}\n'";
-        let linked = "X=1\na() {\n  b\n}\nb() { \"${X}_c\"; }\napt_c() { :; }\n";
+        let linked = "X=1\na() {\nb\n}\nb() { \"${X}_c\"; }\napt_c() { :; }\n";
         assert_eq!(link(&[library], main), format!("{linked}{main}"));
     }
 }

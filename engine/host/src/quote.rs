@@ -9,8 +9,12 @@ pub fn word(value: &str) -> Result<String, NulByte> {
     if value.contains('\0') {
         return Err(NulByte);
     }
-    // In single quotes, every byte except the quote itself is literal in every POSIX shell.
-    Ok(format!("'{}'", value.replace('\'', "'\\''")))
+    Ok(format!("'{}'", escape(value)))
+}
+
+/// The text for between single quotes, where every POSIX shell takes each other byte literally.
+pub(crate) fn escape(value: &str) -> String {
+    value.replace('\'', "'\\''")
 }
 
 /// Quotes values and joins them with spaces.

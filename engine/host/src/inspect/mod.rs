@@ -62,6 +62,8 @@ fn digest(request: &TestRequest) -> String {
     sha256(format!("{pid:?} {is_confined} {next_user:?} {unit:?} {tests:?} {INSPECT}").as_bytes())
 }
 
+/// The program lacks the functions of the tests that have `passed`, which are most of its size. If their
+/// inputs have changed, [`is_outdated`] says so, and it has to be sent again without `passed`.
 pub fn member_tests(
     context: &ProgramContext<'_>,
     request: &TestRequest,
@@ -87,7 +89,7 @@ pub fn member_tests(
         let call = format!("answer {at} {} &", compile_test(&test.test)?);
         let has_passed = passed.is_some_and(|passed| passed.subjects.contains(&test.subject));
         calls += &if has_passed && !test.inputs.is_empty() {
-            format!("if is_as_passed; then frame tested {at} 0; else {call} fi\n")
+            format!("if is_as_passed; then frame tested {at} 0; else frame outdated; fi\n")
         } else {
             call + "\n"
         };
@@ -100,6 +102,10 @@ pub fn member_tests(
         &[&HOST_SCRIPTS[..], &[INSPECT]].concat(),
         &calls,
     ))
+}
+
+pub fn is_outdated(frames: &[Frame]) -> bool {
+    frames.iter().any(|frame| frame.tag() == "outdated")
 }
 
 /// A directory above a file may deny access to it, or get a new drop-in. Directories such as /etc

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use openssh::Session;
+use runbook_host::KeptFunctions;
 use runbook_host::text::HeadTail;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::sync::OwnedSemaphorePermit;
@@ -43,6 +44,7 @@ pub struct Channel {
     pub(super) errors: DrainedStream,
     pub(super) process: ShellProcess,
     pub(super) has_run_program: bool,
+    pub(super) functions: KeptFunctions,
     /// Counts against the number of sessions per connection.
     pub(super) _permit: Option<OwnedSemaphorePermit>,
 }

@@ -21,8 +21,9 @@ pub enum BadConnection {
 /// from its input would read ahead. Programs find their numeric user id in `$WHO`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShellMode {
-    /// Runs one program after another, each in a subshell without standard input, so that nothing
-    /// but programs is ever run. A program that fails ends the shell.
+    /// Runs one program after another, each without standard input, so that nothing but programs is
+    /// ever run. A program that fails ends the shell. [`runbook_host::KeptFunctions`] puts each one
+    /// into a subshell.
     Programs,
     /// Runs one program, which can read the rest of the input.
     ProgramWithInput,
@@ -34,7 +35,7 @@ impl ShellMode {
     const fn bootstrap(self) -> &'static str {
         match self {
             Self::Programs => {
-                r#"WHO=$(id -u); while read -r n; do p=$(head -c "${n}") && (eval "${p}") </dev/null || exit; done"#
+                r#"WHO=$(id -u); while read -r n; do p=$(head -c "${n}") && eval "${p}" </dev/null || exit; done"#
             }
             Self::ProgramWithInput => {
                 r#"WHO=$(id -u); read -r n && p=$(head -c "${n}") && eval "${p}""#
@@ -257,7 +258,7 @@ mod tests {
                 false
             )),
             "exec /usr/bin/env LC_ALL=C sudo -S -p abc -u root -H -- /bin/sh -c \
-             'echo abc; WHO=$(id -u); while read -r n; do p=$(head -c \"${n}\") && (eval \"${p}\") </dev/null || exit; done'"
+             'echo abc; WHO=$(id -u); while read -r n; do p=$(head -c \"${n}\") && eval \"${p}\" </dev/null || exit; done'"
         );
     }
 }

@@ -1,12 +1,18 @@
 //! Shells that wait for a program. A new shell costs a login, sudo's checks and a session, which take
-//! the host about 20 ms.
+//! the host about 20 ms and two round trips, and it has none of our functions yet.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use runbook_model::host::{Connection, Transport};
+
 use super::channel::Channel;
 
-type Shells = Mutex<Vec<Channel>>;
+struct Shells {
+    /// How they were opened. None in a pod, where each link decides which container it reaches.
+    connection: Option<Connection>,
+    channels: Mutex<Vec<Channel>>,
+}
 
 /// A command may have several links to a host, such as those of a diagnosis and of its repair. They
 /// share one ssh master, and so the sessions that sshd allows it.
@@ -17,30 +23,40 @@ pub(crate) struct SharedSessions {
     idle: Mutex<Vec<Weak<Shells>>>,
 }
 
-/// The idle shells of one link.
+/// The idle shells of all links that reach a host in the same way.
 pub(super) struct IdleShells {
     own: Arc<Shells>,
     shared: Arc<SharedSessions>,
 }
 
 impl IdleShells {
-    pub(super) fn new(shared: Arc<SharedSessions>) -> Self {
-        let own = Arc::default();
+    pub(super) fn new(shared: Arc<SharedSessions>, connection: &Connection) -> Self {
+        let connection = (connection.transport != Transport::Kubectl).then(|| connection.clone());
         let mut all = lock(&shared.idle);
         all.retain(|shells| shells.strong_count() > 0);
-        all.push(Arc::downgrade(&own));
+        let mut others = all.iter().filter_map(Weak::upgrade);
+        let same = others.find(|shells| connection.is_some() && shells.connection == connection);
+        let own = same.unwrap_or_else(|| {
+            let channels = Mutex::default();
+            let new = Arc::new(Shells {
+                connection,
+                channels,
+            });
+            all.push(Arc::downgrade(&new));
+            new
+        });
         drop(all);
         Self { own, shared }
     }
 
     pub(super) fn take(&self) -> Option<Channel> {
-        lock(&self.own).pop()
+        lock(&self.own.channels).pop()
     }
 
     /// Closes the shell instead if someone waits for a session.
     pub(super) fn keep(&self, channel: Channel) {
         if self.shared.waiting.load(Ordering::Relaxed) == 0 {
-            lock(&self.own).push(channel);
+            lock(&self.own.channels).push(channel);
         }
     }
 
@@ -48,7 +64,7 @@ impl IdleShells {
     pub(super) fn make_room(&self) -> Waiting<'_> {
         self.shared.waiting.fetch_add(1, Ordering::Relaxed);
         for shells in lock(&self.shared.idle).iter().filter_map(Weak::upgrade) {
-            lock(&shells).clear();
+            lock(&shells.channels).clear();
         }
         Waiting(&self.shared.waiting)
     }

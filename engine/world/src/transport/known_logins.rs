@@ -8,6 +8,7 @@ use runbook_model::facts::{HostError, SudoFailure};
 use runbook_model::host::HostName;
 use tokio::sync::Mutex as AsyncMutex;
 
+use super::distance::Distance;
 use super::idle_shells::SharedSessions;
 
 /// Clones share their state.
@@ -21,6 +22,7 @@ pub(crate) struct KnownLogin {
     /// Its sudo has `requiretty`.
     pub needs_terminal: std::sync::atomic::AtomicBool,
     pub sessions: Arc<SharedSessions>,
+    pub distance: Distance,
 }
 
 impl KnownLogins {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use openssh::Session;
+use runbook_host::KeptFunctions;
 use runbook_model::facts::{HostError, SudoFailure};
 use runbook_model::host::{Connection, HostName, Transport};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -87,7 +88,7 @@ impl Link {
     ) -> Self {
         let known = settings.known_logins.of(&host);
         Self {
-            idle: IdleShells::new(Arc::clone(&known.sessions)),
+            idle: IdleShells::new(Arc::clone(&known.sessions), &connection),
             known,
             host,
             connection,
@@ -124,6 +125,11 @@ impl Link {
     /// Whether commands run on the control host itself.
     pub fn is_local(&self) -> bool {
         self.connection.transport == Transport::Local
+    }
+
+    /// Whether a file gets there faster compressed, whatever the link's bandwidth is.
+    pub(crate) fn is_far(&self) -> bool {
+        self.known.distance.is_far()
     }
 
     /// Connects, unless there is a connection already.
@@ -225,7 +231,8 @@ impl Link {
             }
             channel.reset();
             // If the shell has exited, it read nothing, and the program can be sent to another one.
-            if send(&mut channel, program).await.is_ok() {
+            let sent = send(&mut channel, ShellMode::Programs, program).await;
+            if sent.is_ok() {
                 return Ok(channel);
             }
         }
@@ -252,7 +259,7 @@ impl Link {
 
     async fn start(&self, mode: ShellMode, program: &str) -> Result<Channel, LinkError> {
         let mut channel = self.open_shell(mode).await?;
-        match send(&mut channel, program).await {
+        match send(&mut channel, mode, program).await {
             Ok(()) => Ok(channel),
             // sudo or the login shell may have exited before it read anything. Its message says
             // more than a broken pipe.
@@ -421,6 +428,7 @@ impl Link {
         let (started, mut retried) = (Instant::now(), false);
         loop {
             let session = self.session().await.map_err(LinkError::NotSent)?;
+            let asked = Instant::now();
             let mut child = match spawn_ssh(&session, words).await {
                 Ok(child) => child,
                 Err(e) if is_out_of_sessions(&e) => {
@@ -443,6 +451,7 @@ impl Link {
                     return Err(failed(e.to_string()));
                 }
             };
+            self.known.distance.note_round_trip(asked.elapsed());
             let streams = (
                 child.stdin().take(),
                 child.stdout().take(),
@@ -490,6 +499,7 @@ impl From<OpenShell> for Channel {
             errors: drain(shell.errors),
             process: shell.process,
             has_run_program: false,
+            functions: KeptFunctions::default(),
             _permit: shell.permit,
         }
     }
@@ -501,8 +511,12 @@ fn is_out_of_sessions(error: &openssh::Error) -> bool {
 }
 
 /// Sends a program, preceded by its length.
-async fn send(channel: &mut Channel, program: &str) -> std::io::Result<()> {
-    let whole = format!("{}\n{program}", program.len());
+async fn send(channel: &mut Channel, mode: ShellMode, program: &str) -> std::io::Result<()> {
+    let text = match mode {
+        ShellMode::Programs => &channel.functions.commands_for(program),
+        ShellMode::ProgramWithInput => program,
+    };
+    let whole = format!("{}\n{text}", text.len());
     channel.input.write_all(whole.as_bytes()).await?;
     channel.input.flush().await
 }

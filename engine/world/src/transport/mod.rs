@@ -4,9 +4,9 @@
 //! that runs programs.
 //!
 //! Each host has one `ssh` master connection, which stays open for a minute after the command. One
-//! shell on it runs all scripts in sequence, so login and sudo happen only once. That shell also
-//! sends the WAL, and single blocks of a database. File transfers use a separate shell. `order/` in
-//! `engine/host` says what the scripts look like.
+//! shell on it runs all scripts in sequence, so login and sudo happen only once, and each function
+//! travels only once. That shell also sends the WAL, and single blocks of a database. File transfers
+//! use a separate shell. `order/` in `engine/host` says what the scripts look like.
 //!
 //! To ask for a password, ssh starts a second `runbook` process, which forwards the prompt through
 //! a socket (`askpass.rs`). Eight logins per processor run at once, also in a fleet, and one that
@@ -18,6 +18,7 @@ mod channel;
 mod cipher;
 mod command;
 mod connection_event;
+mod distance;
 mod idle_shells;
 mod known_logins;
 mod link;

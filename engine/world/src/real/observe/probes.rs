@@ -94,11 +94,15 @@ impl Observe for RealWorld {
         request: &TestRequest,
     ) -> Result<TestAnswers, HostError> {
         let passed = self.state.passed_tests.get(host);
-        let compile = |nonce: &str| {
-            runbook_host::member_tests(&self.context(nonce, host, "", ""), request, passed.as_ref())
+        let compile = |nonce: &str, passed: Option<&PassedTests>| {
+            runbook_host::member_tests(&self.context(nonce, host, "", ""), request, passed)
                 .map_err(|error| garbled(host, error))
         };
-        let frames = self.exchange(host, &compile).await?;
+        let without_passed = |nonce: &str| compile(nonce, passed.as_ref());
+        let mut frames = self.exchange(host, &without_passed).await?;
+        if runbook_host::is_outdated(&frames) {
+            frames = self.exchange(host, &|nonce| compile(nonce, None)).await?;
+        }
         let answers = runbook_host::test_answers(request, &frames);
         let passed = PassedTests::from_answers(request, &answers, &frames);
         self.state.passed_tests.set(host, passed);

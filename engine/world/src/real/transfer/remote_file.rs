@@ -34,6 +34,10 @@ pub(crate) struct RemoteFile<'a> {
 impl RemoteFile<'_> {
     /// Also returns the digest of the bytes that arrived in order, which another thread hashes meanwhile.
     pub async fn fetch(&self, copy: &TemporaryFile) -> Result<StreamDigest, DiskError> {
+        if self.world.state.link(self.host)?.is_far() {
+            return self.fetch_compressed(0, copy).await;
+        }
+
         let meter = self.meter_from(0);
         let mut segment = Segment::first(0..self.size);
         while segment.is_sample() {

@@ -3,7 +3,7 @@
 //!
 //! From 64 MiB on, a transfer starts with a compressed sample and a plain one. Each is a sixteenth
 //! of the file, up to 64 MiB. The rest is only sent plain if the plain sample took at least a
-//! quarter less time.
+//! quarter less time. A host that is far away needs no samples: see `transport::distance`.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -358,6 +358,7 @@ impl OrderExecutor<'_> {
             file,
             size,
             meter: source.meter.get_or_init(meter).clone(),
+            is_far: (self.world.state.link(self.host)).is_ok_and(|link| link.is_far()),
         };
         Ok((stream, start))
     }

@@ -24,6 +24,7 @@ pub(crate) struct UploadStream {
     /// None if the file can only be sent plain.
     pub packed: Option<Arc<PackedFile>>,
     pub meter: Meter,
+    pub is_far: bool,
 }
 
 impl UploadStream {
@@ -36,6 +37,7 @@ impl UploadStream {
             None => Segment::whole(rest, Encoding::Plain),
             // zstd unpacks faster than ssh carries plain data.
             Some(Codec::Zstd) => Segment::whole(rest, Encoding::Compressed),
+            Some(Codec::Gzip) if self.is_far => Segment::whole(rest, Encoding::Compressed),
             Some(Codec::Gzip) => Segment::first(rest),
         })
     }
