@@ -152,6 +152,8 @@ struct Experience {
     skips_direct: bool,
     /// How often in a row only the pipe reached the member.
     pipes: u8,
+    /// The port was closed even to the host itself.
+    was_refused: bool,
 }
 
 /// What a command has learned about the routes to each host. Clones share their state.
@@ -341,12 +343,14 @@ impl<F: Forward> Routes<F> {
             }
             return connected;
         }
-        let direct_error = match self
-            .open_direct(spec, Instant::now() + DIRECT_LIMIT.min(limit / 3))
-            .await
-        {
-            Ok(stream) => return attempt.establish(stream, Route::Direct).await,
-            Err(error) => error,
+        let short = Attempt {
+            deadline: Instant::now() + DIRECT_LIMIT.min(limit / 3),
+            ..attempt
+        };
+        let direct_error = match Box::pin(self.direct_or_refusal(&short)).await {
+            DirectEnd::Open(stream) => return attempt.establish(stream, Route::Direct).await,
+            DirectEnd::RefusedOnHost(error) => return Err(error),
+            DirectEnd::Failed(error) => error,
         };
         let is_slow = direct_error.cause == SilentCause::Timeout;
         let connected = self.through_ssh(&attempt).await;
@@ -359,6 +363,36 @@ impl<F: Forward> Routes<F> {
         }
         self.experience(&spec.host, |e| e.skips_direct = is_slow);
         connected
+    }
+
+    /// A member that was down is probably still down, and only its host can show that. So the host is
+    /// asked at the same time, which saves two round trips in each look at a cluster that is down.
+    async fn direct_or_refusal(&self, attempt: &Attempt<'_>) -> DirectEnd {
+        let spec = attempt.spec;
+        let was_refused = self.experience(&spec.host, |e| std::mem::take(&mut e.was_refused));
+        // An open stream takes the place of an error, so that it doesn't wait for the host.
+        let direct = async {
+            match self.open_direct(spec, attempt.deadline).await {
+                Ok(stream) => Err(stream),
+                Err(error) => Ok(error),
+            }
+        };
+        let on_host = async {
+            if !was_refused {
+                return Ok(None);
+            }
+            Ok(self.piped(attempt).await.err())
+        };
+        match tokio::try_join!(direct, on_host) {
+            Err(stream) => DirectEnd::Open(stream),
+            // After a timeout, the caller has to learn that the direct route isn't worth trying.
+            Ok((direct, Some(error)))
+                if error.cause == SilentCause::Refused && direct.cause != SilentCause::Timeout =>
+            {
+                DirectEnd::RefusedOnHost(error)
+            }
+            Ok((error, _)) => DirectEnd::Failed(error),
+        }
     }
 
     async fn open_direct(
@@ -430,10 +464,11 @@ impl<F: Forward> Routes<F> {
         let (cause, detail) = match timeout_at(attempt.deadline, pipe).await {
             Ok(Ok(stream)) => return attempt.establish(stream, Route::Piped).await,
             Ok(Err(PipeError::Host(error))) => (SilentCause::HostUnreachable, error.to_string()),
-            Ok(Err(PipeError::Refused)) => (
-                SilentCause::Refused,
-                format!("{endpoint} refuses connections, even from `{host}`"),
-            ),
+            Ok(Err(PipeError::Refused)) => {
+                self.experience(host, |e| e.was_refused = true);
+                let detail = format!("{endpoint} refuses connections, even from `{host}`");
+                (SilentCause::Refused, detail)
+            }
             Ok(Err(PipeError::Failed(why))) => (
                 SilentCause::NoRoute,
                 format!(
@@ -449,6 +484,14 @@ impl<F: Forward> Routes<F> {
         };
         Err(ConnectError::new(cause, detail))
     }
+}
+
+/// How an attempt at a direct connection has ended.
+enum DirectEnd {
+    Open(Box<dyn Stream>),
+    /// No other route can succeed.
+    RefusedOnHost(ConnectError),
+    Failed(ConnectError),
 }
 
 /// One call of [`Routes::connect`].

@@ -5,17 +5,23 @@
 use crate::{etcd, hosts, sshd};
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use etcd::{ClusterOptions, TestCluster};
 use hosts::Lab;
-use runbook_model::cluster::{MemberProbe, SilentCause};
-use runbook_model::facts::ProbeRequest;
+use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
+use runbook_model::facts::{HostError, ProbeRequest};
 use runbook_model::guard::{Guard, needs};
-use runbook_model::host::{MemberSpec, Scheme};
+use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::view::View;
 use runbook_run::observe;
 use runbook_run::world::{Observe as _, World};
+use runbook_world::etcd::{
+    CredentialFiles, Credentials, Forward, PipeError, Routes, Stream, member_probe,
+};
 use sshd::Sshd;
 
 /// A member, as seen through an sshd with these settings.
@@ -183,4 +189,74 @@ async fn idle_shells_of_one_command_make_room_for_each_other() {
         world.probe(&lab.host, &request).await.unwrap();
     }
     lab.world.disconnect().await;
+}
+
+#[runbook_test::needs(server)]
+#[tokio::test]
+async fn a_later_plan_uses_the_open_shell_and_its_functions() {
+    let sshd = Sshd::start("");
+    let proxy = sshd::Proxy::start(sshd.port).await;
+    sshd.trust_host_key("host", proxy.port);
+    let lab = Lab::with_connection(sshd.connection(proxy.port));
+    let request = ProbeRequest::default();
+    lab.world.probe(&lab.host, &request).await.unwrap();
+
+    let before = proxy.bytes_passed();
+    lab.new_world().probe(&lab.host, &request).await.unwrap();
+    let bytes = proxy.bytes_passed() - before;
+    assert!((1..4_000).contains(&bytes), "{bytes}");
+    assert_eq!(sshd.log().matches("Starting session").count(), 1);
+    lab.world.disconnect().await;
+}
+
+/// A host that can't connect to its member's port.
+#[derive(Default)]
+struct RefusedHost {
+    forwards: Arc<AtomicUsize>,
+}
+
+impl Forward for RefusedHost {
+    fn is_remote(&self, _: &HostName) -> bool {
+        true
+    }
+
+    async fn forward(&self, _: &HostName, _: &str, _: u16) -> Result<PathBuf, HostError> {
+        self.forwards.fetch_add(1, Ordering::Relaxed);
+        Ok("/nonexistent".into())
+    }
+
+    async fn pipe(&self, _: &HostName, _: &str, _: u16) -> Result<Box<dyn Stream>, PipeError> {
+        Err(PipeError::Refused)
+    }
+}
+
+#[runbook_test::needs(server)]
+#[tokio::test]
+async fn a_refusal_is_confirmed_without_forwarding_and_hides_no_member() {
+    let mut cluster = TestCluster::prepare(&ClusterOptions {
+        scheme: Scheme::Http,
+        ..ClusterOptions::default()
+    });
+    let mut spec = cluster.specs().remove(0);
+    // As a number, the loopback address is dialed directly.
+    spec.address = u32::from(spec.address.parse::<Ipv4Addr>().unwrap()).to_string();
+    let host = RefusedHost::default();
+    let forwards = Arc::clone(&host.forwards);
+    let routes = Routes::new(host);
+    let credentials = Arc::new(Credentials::load(&spec, &CredentialFiles::default()).unwrap());
+    let probe = || member_probe(&routes, &spec, &credentials, MemberQuery::default());
+
+    for _ in 0..3 {
+        let answer = probe().await;
+        let MemberProbe::Silent { cause, .. } = answer else {
+            panic!("{answer:?}");
+        };
+        assert_eq!(cause, SilentCause::Refused);
+    }
+    assert_eq!(forwards.load(Ordering::Relaxed), 1);
+
+    cluster.start_member(0, "new");
+    cluster.wait_healthy();
+    let answer = probe().await;
+    assert!(matches!(answer, MemberProbe::Serving(_)), "{answer:?}");
 }
