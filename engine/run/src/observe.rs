@@ -110,6 +110,11 @@ pub async fn observe<W: Observe + ?Sized>(
     align_indexes(world, &mut view, SETTLED_LAG).await;
     align_hashes(world, needs.query, &mut view).await;
     check_peer_certificates(&**world, &mut view, false);
+    // The hosts' tests don't depend on the data, so they run while it is read.
+    let inspection = (!needs.inspected.is_empty()).then(|| {
+        let hosts = needs.inspected.iter().cloned().collect();
+        PendingInspection::start(world, &view, hosts, needs.ignores_test_cache)
+    });
     read_contents(world, needs, &mut view).await;
     Box::pin(read_copies(world, &mut view, needs)).await;
     let mut listed = view.cluster.membership().into_iter().flatten();
@@ -119,11 +124,8 @@ pub async fn observe<W: Observe + ?Sized>(
     if needs.further_answers {
         view.further_answers = Box::pin(further_answers(world, &view)).await;
     }
-    if !needs.inspected.is_empty() {
-        let hosts = needs.inspected.iter().cloned().collect();
-        PendingInspection::start(world, &view, hosts, needs.ignores_test_cache)
-            .finish(&**world, &mut view)
-            .await;
+    if let Some(inspection) = inspection {
+        inspection.finish(&**world, &mut view).await;
     }
     view
 }
