@@ -36,7 +36,7 @@ readonly PYTHON_WHEELS=(pytest==9.2.0 pytest-xdist==3.9.0 ruff==0.17.8 mypy==2.5
 readonly BENCH_VENV=${RUNBOOK_BENCH_VENV:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/runbook-bench/venv}
 readonly RELEASE_TOOLS=${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/runbook-release
 # The bytes of a release depend on these versions. Zig compiles the C code of dependencies for both architectures.
-readonly RELEASE_WHEELS=(ziglang==0.14.1 cargo-zigbuild==0.24.1)
+readonly RELEASE_WHEELS=(ziglang==0.17.1 cargo-zigbuild==0.25.1)
 readonly RELEASE_CRATES=(cargo-deb@3.8.0 cargo-generate-rpm@0.21.1)
 readonly LICENSE_CRATE=cargo-about@0.9.3
 readonly MANUAL_TOOLS=${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/runbook-manual
