@@ -3,7 +3,10 @@
 //!
 //! Before such a copy is uploaded, all of its keys, history, leases, users and roles are compared
 //! with the original, byte for byte. A defragmented copy records the original's SHA-256, so a
-//! control node that takes over the run can use it instead of the backup.
+//! control node that takes over the run can use it instead of the backup. A copy that lacks leases
+//! can't stand for the backup, so that takeover needs the store.
+//!
+//! The copies are temporary files on the control node, which last until the command ends.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
