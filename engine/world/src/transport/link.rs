@@ -400,27 +400,7 @@ impl Link {
                 .map_err(|e| failed(e.to_string()));
         }
         if !self.uses_ssh() {
-            let mut child = Command::new(&words[0])
-                .args(&words[1..])
-                .env("PATH", path_with_system_dirs())
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped())
-                // We handle Ctrl-C ourselves.
-                .process_group(0)
-                .spawn()
-                .map_err(|e| failed(e.to_string()))?;
-            let streams = (child.stdin.take(), child.stdout.take(), child.stderr.take());
-            let (Some(input), Some(output), Some(errors)) = streams else {
-                return Err(failed("no pipes".to_owned()));
-            };
-            return Ok(OpenShell {
-                input: Box::pin(input),
-                output: Box::pin(output),
-                errors: Box::pin(errors),
-                process: ShellProcess::Local(Box::new(child)),
-                permit: None,
-            });
+            return spawn_local(words).map_err(failed);
         }
         let mut waiting =
             (self.session_permits.available_permits() == 0).then(|| self.idle.make_room());
@@ -519,6 +499,30 @@ async fn send(channel: &mut Channel, mode: ShellMode, program: &str) -> std::io:
     let whole = format!("{}\n{text}", text.len());
     channel.input.write_all(whole.as_bytes()).await?;
     channel.input.flush().await
+}
+
+fn spawn_local(words: &[String]) -> Result<OpenShell, String> {
+    let mut child = Command::new(&words[0])
+        .args(&words[1..])
+        .env("PATH", path_with_system_dirs())
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        // We handle Ctrl-C ourselves.
+        .process_group(0)
+        .spawn()
+        .map_err(|e| e.to_string())?;
+    let streams = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+    let (Some(input), Some(output), Some(errors)) = streams else {
+        return Err("no pipes".to_owned());
+    };
+    Ok(OpenShell {
+        input: Box::pin(input),
+        output: Box::pin(output),
+        errors: Box::pin(errors),
+        process: ShellProcess::Local(Box::new(child)),
+        permit: None,
+    })
 }
 
 async fn spawn_ssh(
