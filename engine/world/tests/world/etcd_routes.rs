@@ -12,13 +12,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use etcd::{ClusterOptions, TestCluster};
 use hosts::Lab;
+use runbook_model::action::{Access, Action};
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::facts::{HostError, ProbeRequest};
 use runbook_model::guard::{Guard, needs};
 use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::view::View;
 use runbook_run::observe;
-use runbook_run::world::{Observe as _, World};
+use runbook_run::world::{Observe as _, Order, World};
 use runbook_world::etcd::{
     CredentialFiles, Credentials, Forward, PipeError, Routes, Stream, member_probe,
 };
@@ -198,13 +199,22 @@ async fn a_later_plan_uses_the_open_shell_and_its_functions() {
     let proxy = sshd::Proxy::start(sshd.port).await;
     sshd.trust_host_key("host", proxy.port);
     let lab = Lab::with_connection(sshd.connection(proxy.port));
-    let request = ProbeRequest::default();
-    lab.world.probe(&lab.host, &request).await.unwrap();
+    let mut lab = lab.locked("r1").await;
 
-    let before = proxy.bytes_passed();
-    lab.new_world().probe(&lab.host, &request).await.unwrap();
-    let bytes = proxy.bytes_passed() - before;
-    assert!((1..4_000).contains(&bytes), "{bytes}");
+    let mut bytes = Vec::new();
+    for step in [1, 2] {
+        let directory = Action::Directory {
+            path: lab.path(&format!("dir{step}")),
+            access: Access::default(),
+        };
+        let order = hosts::order("r1", vec![directory]);
+        let before = proxy.bytes_passed();
+        let outcomes = lab.apply(Order { step, ..order }).await;
+        assert_eq!(outcomes, Ok(vec![hosts::done(true)]));
+        bytes.push(proxy.bytes_passed() - before);
+        lab.world = lab.new_world();
+    }
+    assert!(bytes[1] < bytes[0] / 2, "{bytes:?}");
     assert_eq!(sshd.log().matches("Starting session").count(), 1);
     lab.world.disconnect().await;
 }

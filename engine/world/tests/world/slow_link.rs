@@ -386,7 +386,8 @@ async fn slow_link_to(member: &Member) -> Proxy {
             .into(),
     )
     .await;
-    link.limit_rate(SLOW);
+    // Bytes that arrive while a busy machine stalls the test count toward the link's sample.
+    link.limit_rate(SLOW / 6);
     link
 }
 

@@ -203,38 +203,49 @@ async fn f01_f02_f03_survives_cut_connections() {
         .locked("r1")
         .await;
     let two = |file: &str| vec![append_line(file), append_line(file)];
-    // Measure how many bytes an order needs.
-    const PLENTY: i64 = 1 << 40;
-    proxy.cut_after(PLENTY, false);
-    assert_eq!(
-        lab.apply(Order {
-            step: 99,
-            ..order("r1", two(&lab.path("count")))
-        })
-        .await,
-        Ok(vec![done(true), done(true)])
-    );
-    let whole = PLENTY - proxy.bytes_left();
-    let mut cuts = 0;
-    for part in 0..14 {
-        let (count, budget) = (lab.path(&format!("count{part}")), whole * part / 13);
-        proxy.cut_after(budget, false);
-        let outcomes = lab
-            .apply(Order {
-                step: usize::try_from(part).unwrap(),
-                ..order("r1", two(&count))
-            })
-            .await;
-        cuts += usize::from(proxy.bytes_left() < 0);
+    let apply = async |step: i64, count: &str| {
+        let step = usize::try_from(step).unwrap();
+        let order = order("r1", two(count));
+        lab.apply(Order { step, ..order }).await
+    };
+
+    // The first order of a shell also brings its functions.
+    for (first_step, is_new_shell) in [(0, true), (100, false)] {
+        let prepare_shell = async || {
+            if is_new_shell {
+                lab.world.disconnect().await;
+                let request = ProbeRequest::default();
+                lab.world.probe(&lab.host, &request).await.unwrap();
+            }
+        };
+
+        // Measure how many bytes an order needs.
+        const PLENTY: i64 = 1 << 40;
+        prepare_shell().await;
+        proxy.cut_after(PLENTY, false);
+        let outcomes = apply(first_step + 99, &lab.path("count")).await;
+        assert_eq!(outcomes, Ok(vec![done(true), done(true)]));
+        let whole = PLENTY - proxy.bytes_left();
         proxy.restore();
-        assert_eq!(
-            outcomes,
-            Ok(vec![done(true), done(true)]),
-            "cut after {budget} of {whole} bytes"
-        );
-        assert_eq!(lines(&count), 2, "cut after {budget} of {whole} bytes");
+
+        let mut cuts = 0;
+        for part in 0..14 {
+            let step = first_step + part;
+            let (count, budget) = (lab.path(&format!("count{step}")), whole * part / 13);
+            prepare_shell().await;
+            proxy.cut_after(budget, false);
+            let outcomes = apply(step, &count).await;
+            cuts += usize::from(proxy.bytes_left() < 0);
+            proxy.restore();
+            assert_eq!(
+                outcomes,
+                Ok(vec![done(true), done(true)]),
+                "cut after {budget} of {whole} bytes"
+            );
+            assert_eq!(lines(&count), 2, "cut after {budget} of {whole} bytes");
+        }
+        assert!(cuts >= 12, "the cuts missed the orders: {cuts}");
     }
-    assert!(cuts >= 12, "the cuts missed the orders: {cuts}");
     lab.world.disconnect().await;
 }
 
