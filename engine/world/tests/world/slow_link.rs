@@ -79,7 +79,21 @@ impl Member {
             writes: Arc::default(),
         };
         member.write(KEYS).await;
+        member.has_committed(KEYS * VALUE_BYTES as u64).await;
         member
+    }
+
+    /// etcd acknowledges writes before they count toward its database's size, and a backup of a small
+    /// database always uses the plain stream.
+    async fn has_committed(&self, bytes: u64) {
+        let mut client = self.client.clone();
+        let growing = async {
+            while client.status().await.unwrap().db_size().unsigned_abs() < bytes {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let grown = tokio::time::timeout(etcd::WAIT_TIMEOUT, growing).await;
+        grown.expect("the database doesn't have the writes");
     }
 
     fn spec(&self) -> &MemberSpec {
