@@ -58,6 +58,10 @@ pub fn with_line(text: &str, line: Option<&str>, pattern: Option<&str>) -> Strin
         return [line, "\n"].concat();
     }
     let lines = text.strip_suffix('\n').unwrap_or(text);
+    // A search for the text is much faster than a look at each line.
+    if pattern.is_none() && !lines.contains(line) {
+        return [lines, "\n", line, "\n"].concat();
+    }
     let mut end = lines.len();
     for old in lines.rsplit('\n') {
         if old == line {
@@ -82,6 +86,7 @@ mod tests {
             ("", None, "x\n"),
             ("\n", None, "\nx\n"),
             ("a", None, "a\nx\n"),
+            ("ax\nxa", None, "ax\nxa\nx\n"),
             ("x\na", None, "x\na"),
             ("a\nb\na\nc", Some("a"), "a\nb\nx\nc\n"),
             ("a\nx\n", Some("a"), "a\nx\n"),

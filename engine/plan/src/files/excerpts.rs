@@ -6,6 +6,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use runbook_etcd::redaction::{configures_service, is_self_contained};
 use runbook_model::host::HostName;
@@ -107,24 +108,28 @@ impl EditedFiles {
 fn unchanged_lines(old: &str, new: &str) -> (usize, usize) {
     let (old, new) = (old.as_bytes(), new.as_bytes());
     let is_break = |byte: &u8| *byte == b'\n';
-    let same = longest(old.len().min(new.len()), |n| old[..n] == new[..n]);
+    let same = longest(old.len().min(new.len()), |part| {
+        old[part.clone()] == new[part]
+    });
     let above = old[..same]
         .iter()
         .rposition(is_break)
         .map_or(0, |at| at + 1);
-    let same = longest(old.len().min(new.len()) - above, |n| {
-        old[old.len() - n..] == new[new.len() - n..]
+    let same = longest(old.len().min(new.len()) - above, |part| {
+        let from_end = |length: usize| length - part.end..length - part.start;
+        old[from_end(old.len())] == new[from_end(new.len())]
     });
     let first_break = old[old.len() - same..].iter().position(is_break);
     (above, first_break.map_or(0, |at| same - at - 1))
 }
 
-/// The largest length up to `most` that fits. All shorter ones must fit, too.
-fn longest(mut most: usize, fits: impl Fn(usize) -> bool) -> usize {
+/// The length up to which two texts are equal, at most `most`. A part that is equal isn't compared
+/// again, because the static binary's `memcmp` takes one byte at a time.
+fn longest(mut most: usize, is_equal: impl Fn(Range<usize>) -> bool) -> usize {
     let mut least = 0;
     while least < most {
         let middle = most - (most - least) / 2;
-        if fits(middle) {
+        if is_equal(least..middle) {
             least = middle;
         } else {
             most = middle - 1;
