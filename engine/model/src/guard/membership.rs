@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Verdict;
 use super::check::{CheckResult, combine, holds, list, unknown, unknown_help, violated_help};
+use super::data::quota_use;
 use super::hints;
 use super::members::{alarm_text, serving, silent};
 use super::voters::{self, MemberHealth, health};
@@ -230,12 +231,13 @@ fn check_settled(
     (CheckResult::Passed, None)
 }
 
-/// Whether an alarm goes away with a member that leaves. NOSPACE doesn't: the next member would
-/// raise it again.
+/// Whether an alarm goes away with a member that leaves. NOSPACE only does if that member is down and
+/// the others have room. Otherwise, the next write would raise it again.
 fn leaves(alarm: &Alarm, leaving: &[u64], view: &View) -> bool {
-    let mut serving = view.cluster.serving();
-    let is_serving = serving.any(|(_, status)| status.member_id == alarm.member_id);
-    leaving.contains(&alarm.member_id) && (alarm.kind != "NOSPACE" || !is_serving)
+    let may_be_full = view.cluster.serving().any(|(host, status)| {
+        status.member_id == alarm.member_id || quota_use(host, view).is_some()
+    });
+    leaving.contains(&alarm.member_id) && (alarm.kind != "NOSPACE" || !may_be_full)
 }
 
 /// Quorum survives removing these members one after the other.

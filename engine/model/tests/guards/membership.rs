@@ -235,6 +235,13 @@ fn ignores_alarms_of_leaving_members() {
     assert!(!settled(&view, &[2]).holds());
     silence(&mut view, 2, SilentCause::Down);
     assert!(settled(&view, &[2]).holds());
+
+    status(&mut view, 3).quota = Some(10 << 20);
+    status(&mut view, 3).db_size = 10 << 20;
+    assert_eq!(
+        settled(&view, &[2]).text(),
+        "alarm NOSPACE is active on `etcd2`"
+    );
 }
 
 #[test]
