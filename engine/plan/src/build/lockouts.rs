@@ -1,15 +1,17 @@
-//! Refuses an owner, a mode or a removal after which a running member can't use a path that it needs.
+//! Refuses an owner, a mode, a removal or new content after which a running member can't use a path
+//! that it needs.
 
 use std::collections::BTreeMap;
 
 use runbook_model::action::{Action, Resource};
 use runbook_model::guard::Guard;
 use runbook_model::host::HostName;
-use runbook_model::plan::{HostWork, Place, PlanStep};
+use runbook_model::plan::{HostWork, Place, PlanStep, PlannedAction};
 use runbook_model::systemd::unit_name;
 use runbook_model::tree::paths_within;
 
 use super::PlanBuilder;
+use crate::error::{PlanResult, quoted, refuse};
 
 /// The paths that the run has changed on a host.
 #[derive(Default)]
@@ -21,6 +23,37 @@ pub(super) struct ChangedPaths {
 }
 
 impl PlanBuilder<'_> {
+    /// etcd keeps its files open, so it would go on serving, and pass every check until its next start.
+    pub(super) fn refuse_replacing_open_data(
+        &self,
+        host: &HostName,
+        planned: &PlannedAction,
+    ) -> PlanResult<()> {
+        // The author's own command may have stopped the member.
+        if self.has_own_program || !planned.may_change() {
+            return Ok(());
+        }
+        for resource in planned
+            .action
+            .resources()
+            .filter(|one| one.changes_data_file())
+        {
+            let installation = self.members_view().installation_on_host(host);
+            if let Some(file) = installation.and_then(|found| found.dependency_on(resource))
+                && self.may_serve(host)
+            {
+                return refuse(
+                    format!(
+                        "etcd runs on `{host}`, and would lose its data in {}",
+                        quoted(&file.name)
+                    ),
+                    "stop the member first; to put a snapshot in place, use `restore data-dir`",
+                );
+            }
+        }
+        Ok(())
+    }
+
     /// Only the state after a whole step counts: a later line may correct an earlier one.
     pub(super) fn refuse_lockouts(&mut self, planned: &PlanStep) {
         let mut found: Vec<(Place, String, Vec<HostName>)> = Vec::new();

@@ -456,6 +456,7 @@ impl<'a> PlanBuilder<'a> {
         }
         for action in actions.iter_mut().filter(|_| !turn.host.is_here()) {
             self.check_paths(step, turn.host, &action.action, turn.changed)
+                .and_then(|()| self.refuse_replacing_open_data(turn.host, action))
                 .map_err(|problem| problem.at(call.span))?;
             self.predict_room(turn.host, call.verb, action);
             if let Action::Upload { dest, .. } = &action.action

@@ -187,6 +187,35 @@ fn a_path_that_etcd_needs_is_never_taken_away() {
 }
 
 #[test]
+fn the_data_of_a_running_member_is_never_replaced() {
+    let database = "/var/lib/etcd/member/snap/db";
+    let wal = "/var/lib/etcd/member/wal/0000000000000000-0000000000000000.wal";
+    let planned = |lines: &str| {
+        let step = format!("step \"Harm\" on first(members) rolling 1 {{\n{lines}\n}}");
+        planned_on(&step, |view| {
+            for facts in view.hosts.values_mut().flatten() {
+                for path in [database, wal] {
+                    let file = facts.files.entry(path.to_owned()).or_default();
+                    (file.kind, file.ours) = (FileKind::File, true);
+                    (file.mode, file.owner) = (0o600, "etcd".to_owned());
+                }
+            }
+        })
+    };
+    for line in [
+        format!(r#"template "key" to "{database}""#),
+        format!(r#"link "{database}" to "/dev/null""#),
+        format!(r#"template "key" to "{wal}""#),
+    ] {
+        let refusal = planned(&line).err().unwrap_or_default();
+        assert!(refusal.contains("would lose its data"), "{line}: {refusal}");
+        let stopped = format!("require quorum-safe(members)\nservice etcd stopped\n{line}");
+        assert_eq!(planned(&stopped).err(), None, "{line}");
+    }
+    planned(r#"template "key" to "/srv/old/member/snap/db""#).unwrap();
+}
+
+#[test]
 fn a_side_effect_may_not_stop_a_majority() {
     for line in ["service tunnel stopped", "service rival running"] {
         let refusal = step(line).err().unwrap_or_default();
