@@ -1,11 +1,11 @@
 //! Sends each function of the shell libraries to an open shell only once.
 //!
 //! Most of a program is functions that the last one had, too. After a pause, TCP sends only about 14 KB
-//! before it waits for an answer, so a probe would take three round trips instead of one.
+//! before it waits for an answer, so a long program takes several round trips.
 //!
 //! The shell keeps each function's text in a variable, and puts the program together again, byte for
-//! byte. So no program depends on what an earlier one has defined. Only library text is kept: users'
-//! data and secrets leave the shell with their program.
+//! byte. So no program depends on what an earlier one has defined. Only library text gets such a
+//! variable, never users' data or secrets.
 
 use std::collections::HashMap;
 

@@ -39,7 +39,7 @@ pub use disk::{
     send_block, send_data, send_part, send_raft_snapshot, send_upload,
 };
 pub use frame::Frame;
-pub use inspect::{PassedTests, is_outdated, member_tests, test_answers};
+pub use inspect::{PassedTests, are_passed_tests_outdated, member_tests, test_answers};
 pub use kept_functions::KeptFunctions;
 pub use lock::{LockCommand, lock};
 pub use names::{BadValue, path_component};

@@ -63,7 +63,8 @@ fn digest(request: &TestRequest) -> String {
 }
 
 /// The program lacks the functions of the tests that have `passed`, which are most of its size. If their
-/// inputs have changed, [`is_outdated`] says so, and it has to be sent again without `passed`.
+/// inputs have changed, [`are_passed_tests_outdated`] says so, and it has to be sent again without
+/// `passed`.
 pub fn member_tests(
     context: &ProgramContext<'_>,
     request: &TestRequest,
@@ -104,7 +105,7 @@ pub fn member_tests(
     ))
 }
 
-pub fn is_outdated(frames: &[Frame]) -> bool {
+pub fn are_passed_tests_outdated(frames: &[Frame]) -> bool {
     frames.iter().any(|frame| frame.tag() == "outdated")
 }
 

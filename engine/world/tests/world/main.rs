@@ -15,6 +15,7 @@ mod short_wal;
 mod simulator_conformance;
 mod slow_link;
 mod ssh;
+mod start_tests;
 
 #[path = "../../../../tests/support/binary.rs"]
 mod binary;

@@ -100,7 +100,7 @@ impl Observe for RealWorld {
         };
         let without_passed = |nonce: &str| compile(nonce, passed.as_ref());
         let mut frames = self.exchange(host, &without_passed).await?;
-        if runbook_host::is_outdated(&frames) {
+        if runbook_host::are_passed_tests_outdated(&frames) {
             frames = self.exchange(host, &|nonce| compile(nonce, None)).await?;
         }
         let answers = runbook_host::test_answers(request, &frames);
