@@ -58,7 +58,7 @@ pub use listing::Listing;
 pub use manifest::{Manifest, StoredFile};
 pub use memory::Memory;
 pub use mounts::{check_mounted, create_dir};
-pub use packing::{Codec, packing_threads};
+pub use packing::{Bottleneck, Codec, packing_threads};
 pub use passphrase::UnlockedKeys;
 pub use plain_snapshot::{PlainSnapshot, verify_hashed, verify_snapshot};
 pub use protection::Unread;

@@ -22,15 +22,26 @@ pub enum Codec {
     Gzip,
 }
 
+/// What limits a transfer, and so decides how hard to compress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Bottleneck {
+    Processor,
+    Link,
+}
+
 impl Codec {
     /// # Errors
     /// If there isn't enough memory.
-    pub fn pack(self, block: &[u8]) -> io::Result<Vec<u8>> {
+    pub fn pack(self, block: &[u8], bottleneck: Bottleneck) -> io::Result<Vec<u8>> {
         match self {
             Self::Zstd => zstd::bulk::compress(block, ZSTD_LEVEL),
             Self::Gzip => {
-                // Level 1 has no Huffman codes of its own, so it makes encrypted values larger.
-                let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::new(2));
+                let level = match bottleneck {
+                    // Level 1 has no Huffman codes of its own, so it makes encrypted values larger.
+                    Bottleneck::Processor => 2,
+                    Bottleneck::Link => 6,
+                };
+                let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::new(level));
                 encoder.write_all(block)?;
                 encoder.finish()
             }

@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use runbook_snapshot::ReadAt;
 
-pub(crate) const BLOCK_BYTES: u64 = 512 << 10;
+/// Only a few pages of each block are needed, but a smaller block takes more round trips for a large
+/// value.
+pub(crate) const BLOCK_BYTES: u64 = 256 << 10;
 
 /// A read fails if it needs another block, and notes which one. Clones share their blocks.
 #[derive(Clone)]

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use futures_util::{StreamExt as _, stream};
-use runbook_backups::{Codec, TemporaryFile, packing_threads};
+use runbook_backups::{Bottleneck, Codec, TemporaryFile, packing_threads};
 use tokio::io::AsyncWriteExt as _;
 
 use super::file_sender::send_file;
@@ -21,22 +21,34 @@ const BLOCK_SIZE: u64 = 4 << 20;
 /// Below this size, starting more programs on the host takes longer than sending the file.
 const MIN_SIZE: u64 = 1 << 20;
 
-/// The files that are being sent, by their SHA-256.
+/// A file's SHA-256, and how it is compressed.
+type PackedKey = (String, Codec, Bottleneck);
+
+/// The files that are being sent.
 #[derive(Default)]
-pub(crate) struct PackedFiles(Mutex<BTreeMap<(String, Codec), Weak<PackedFile>>>);
+pub(crate) struct PackedFiles(Mutex<BTreeMap<PackedKey, Weak<PackedFile>>>);
 
 impl PackedFiles {
     /// None unless it's a large snapshot. Other large files are usually compressed already.
-    pub(crate) fn open(&self, plain: &File, sha256: &str, codec: Codec) -> Option<Arc<PackedFile>> {
+    pub(crate) fn open(
+        &self,
+        plain: &File,
+        sha256: &str,
+        codec: Codec,
+        bottleneck: Bottleneck,
+    ) -> Option<Arc<PackedFile>> {
         let mut start = [0; 8192];
         plain.read_exact_at(&mut start, 0).ok()?;
         runbook_snapshot::declared_size(&start).filter(|size| *size >= MIN_SIZE)?;
         let mut files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = files.entry((sha256.to_owned(), codec)).or_default();
+        let known = files
+            .entry((sha256.to_owned(), codec, bottleneck))
+            .or_default();
         known.upgrade().or_else(|| {
             let file = Arc::new(PackedFile {
                 plain: plain.try_clone().ok()?,
                 codec,
+                bottleneck,
                 cache: TemporaryFile::create().ok(),
                 cache_size: AtomicU64::new(0),
                 blocks: Mutex::default(),
@@ -53,6 +65,7 @@ type Slot = Arc<Mutex<Option<Range<u64>>>>;
 pub(crate) struct PackedFile {
     plain: File,
     pub codec: Codec,
+    pub bottleneck: Bottleneck,
     cache: Option<TemporaryFile>,
     cache_size: AtomicU64,
     /// By their start and end in the plain file.
@@ -120,7 +133,7 @@ impl PackedFile {
     fn pack(&self, part: Range<u64>) -> io::Result<Vec<u8>> {
         let mut plain = vec![0; (part.end - part.start) as usize];
         self.plain.read_exact_at(&mut plain, part.start)?;
-        self.codec.pack(&plain)
+        self.codec.pack(&plain, self.bottleneck)
     }
 }
 

@@ -6,7 +6,7 @@ use std::io::Read;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
-use runbook_backups::{Codec, TemporaryFile};
+use runbook_backups::{Bottleneck, Codec, TemporaryFile};
 use runbook_host::{FileUpload, OwnFiles, PartKey, SMALL_UPLOAD, UploadStep};
 use runbook_model::action::{Action, FileContent, Outcome};
 use runbook_model::facts::HostError;
@@ -353,12 +353,17 @@ impl OrderExecutor<'_> {
             codec.filter(|_| start < size),
         );
         let meter = || self.world.meter(self.host, "sending the file", size);
+        let is_far = (self.world.state.link(self.host)).is_ok_and(|link| link.is_far());
+        let bottleneck = if is_far {
+            Bottleneck::Link
+        } else {
+            Bottleneck::Processor
+        };
         let stream = UploadStream {
-            packed: codec.and_then(|codec| files.open(&file, &source.sha256, codec)),
+            packed: codec.and_then(|codec| files.open(&file, &source.sha256, codec, bottleneck)),
             file,
             size,
             meter: source.meter.get_or_init(meter).clone(),
-            is_far: (self.world.state.link(self.host)).is_ok_and(|link| link.is_far()),
         };
         Ok((stream, start))
     }

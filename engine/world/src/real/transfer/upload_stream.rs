@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
-use runbook_backups::Codec;
+use runbook_backups::{Bottleneck, Codec};
 use runbook_host::Encoding;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::Instant;
@@ -24,7 +24,6 @@ pub(crate) struct UploadStream {
     /// None if the file can only be sent plain.
     pub packed: Option<Arc<PackedFile>>,
     pub meter: Meter,
-    pub is_far: bool,
 }
 
 impl UploadStream {
@@ -33,13 +32,17 @@ impl UploadStream {
         self.meter.reach(offset);
         input.write_all(format!("{offset}\n").as_bytes()).await?;
         let rest = offset..self.size;
-        Ok(match self.packed.as_ref().map(|packed| packed.codec) {
-            None => Segment::whole(rest, Encoding::Plain),
-            // zstd unpacks faster than ssh carries plain data.
-            Some(Codec::Zstd) => Segment::whole(rest, Encoding::Compressed),
-            Some(Codec::Gzip) if self.is_far => Segment::whole(rest, Encoding::Compressed),
-            Some(Codec::Gzip) => Segment::first(rest),
-        })
+        let packed = self.packed.as_ref();
+        Ok(
+            match packed.map(|packed| (packed.codec, packed.bottleneck)) {
+                None => Segment::whole(rest, Encoding::Plain),
+                // zstd unpacks faster than ssh carries plain data.
+                Some((Codec::Zstd, _) | (_, Bottleneck::Link)) => {
+                    Segment::whole(rest, Encoding::Compressed)
+                }
+                Some((Codec::Gzip, Bottleneck::Processor)) => Segment::first(rest),
+            },
+        )
     }
 
     /// Returns the offset up to which the segment was sent.
