@@ -191,6 +191,10 @@ fn repeat(
             None
         };
         let mut screen = screen(args, &examination, repair, &advice);
+        // The operator may prefer to resume it, which a repair can make impossible.
+        if repair.runs.is_empty() {
+            screen.add_stopped_run(&examination.view);
+        }
         args.say(&screen.situation())?;
         let next = match (next, question) {
             (Ok(next), _) => next,

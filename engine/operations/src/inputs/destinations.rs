@@ -30,16 +30,19 @@ pub(super) fn check_creatable(path: &Path) -> Result<Option<String>, BackupProbl
     } else {
         return Ok((existing != dir).then(|| dir.display().to_string()));
     };
-    let what = match PendingBackup::parse(path) {
-        Some(_) => "the backup".to_owned(),
-        None => format!("`{}`", path.display()),
+    let (what, help) = match PendingBackup::parse(path) {
+        Some(_) => (
+            "the backup".to_owned(),
+            "set `backup_store` to another directory",
+        ),
+        None => (format!("`{}`", path.display()), "choose another path"),
     };
     Err(BackupProblem {
         why: format!(
             "{what} can't be created on the control node: `{}` {fault}",
             existing.display()
         ),
-        help: "choose another path".to_owned(),
+        help: help.to_owned(),
     })
 }
 
@@ -114,7 +117,8 @@ mod tests {
         assert_eq!(check("a.db"), Ok(None));
         assert!(check("a/b/c.db").unwrap().unwrap().ends_with("/a/b"));
         assert!(check("store/run=r1").unwrap().unwrap().ends_with("/store"));
-        let why = check("file/run=r1").unwrap_err().why;
+        let BackupProblem { why, help } = check("file/run=r1").unwrap_err();
+        assert!(help.contains("`backup_store`"), "{help}");
         assert!(
             why.starts_with("the backup can't") && why.ends_with("isn't a directory"),
             "{why}"

@@ -5,6 +5,7 @@
 use runbook_dsl::catalogue::GuardName;
 use runbook_model::advice::Offer;
 use runbook_model::data::DataCopy;
+use runbook_model::facts::DataDirOrigin;
 use runbook_model::guard::Guard;
 use runbook_model::plan::PlannedGuard;
 use runbook_model::view::View;
@@ -32,9 +33,10 @@ impl super::PlanBuilder<'_> {
             return Ok(None);
         }
         let tests_writes = walk::has_guard(self.prepared.request.checked, GuardName::Writable);
-        let Some((then, now)) = progress_since_restore(self.start_view(), tests_writes) else {
+        let Some((receipt, now)) = progress_since_restore(self.start_view(), tests_writes) else {
             return Ok(None);
         };
+        let then = receipt.revision;
         let overrides = self.prepared.request.overrides;
         if !overrides.contains_key(RESTORE_OVER_LIVE) {
             return Ok(Some(format!(
@@ -43,7 +45,8 @@ impl super::PlanBuilder<'_> {
         }
 
         let why = format!(
-            "the cluster was already restored from this snapshot, but has gone from revision {then} to {now} since"
+            "the cluster was already restored from this snapshot by run {}, but has gone from revision {then} to {now} since",
+            receipt.run
         );
         let help = match forcing {
             Some(name) => format!("to discard the later writes, add `-e {name}=true`"),
@@ -62,11 +65,12 @@ impl super::PlanBuilder<'_> {
     }
 }
 
-/// The revisions at the last restore and now. None if only runbook's own test writes lie between them.
+/// The last restore, and the revision now. None if only runbook's own test writes lie between them.
 /// `tests_writes` is whether the restore itself makes one.
-fn progress_since_restore(view: &View, tests_writes: bool) -> Option<(i64, i64)> {
+fn progress_since_restore(view: &View, tests_writes: bool) -> Option<(&DataDirOrigin, i64)> {
     let receipts = view.restore_receipts().into_iter();
-    let then = receipts.map(|receipt| receipt.revision).max()?;
+    let receipt = receipts.max_by_key(|receipt| receipt.revision)?;
+    let then = receipt.revision;
     let serving = view.cluster.serving();
     let now = serving.map(|(_, status)| status.revision).max()?;
 
@@ -90,5 +94,5 @@ fn progress_since_restore(view: &View, tests_writes: bool) -> Option<(i64, i64)>
     } else {
         copies.into_iter().any(is_as_restored)
     };
-    (now > then && !is_unchanged).then_some((then, now))
+    (now > then && !is_unchanged).then_some((receipt, now))
 }

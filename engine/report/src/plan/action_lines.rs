@@ -63,7 +63,8 @@ impl<'a> ActionLine<'a> {
             Action::ChangeCluster { .. } | Action::SaveSnapshot { .. } => "the member",
             _ => "the host",
         };
-        let words = self.what.split(' ');
+        let what = self.what.replace(" pod {host}", " the pod");
+        let words = what.split(' ');
         let words: Vec<_> = words
             .map(|word| if word == "{host}" { noun } else { word })
             .collect();

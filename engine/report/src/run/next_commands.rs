@@ -122,10 +122,8 @@ fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextS
             .or(show("shows the full details first"))
         }
         RunEnd::Locked { .. } => NextSteps::task(format!(
-            "wait for that run to finish; `{}` shows how far it is. If it has stopped or its process has died, {} continues it, and {} gives it up",
-            STATUS.on(cluster),
-            RESUME.with("RUN"),
-            UNLOCK.with("RUN")
+            "wait for that run to finish; `{}` shows how far it is, and what to do if it has stopped",
+            STATUS.on(cluster)
         )),
         RunEnd::LockLost { .. } => NextSteps::task(format!(
             "`{}` shows who has the cluster now, and whether this run can continue",

@@ -1,5 +1,6 @@
 //! The screen of a diagnosis, for `status` and `repair`.
 
+use runbook_diagnosis::advice::stopped_run;
 use runbook_diagnosis::{Cause, Finding, disabled_units, not_checked, unchecked_data};
 use runbook_model::advice::Suggestion;
 use runbook_model::shell::quote;
@@ -54,17 +55,24 @@ impl Screen {
         self.add_findings(&others, Some(view));
     }
 
-    /// Adds what only `status` reports: pods, versions, certificates that will expire, and a run that
-    /// has stopped.
+    /// Adds what `status` reports besides the findings: pods, versions, certificates that will expire,
+    /// and a run that has stopped.
     pub fn add_side_notes(&mut self, view: &View, findings: &[Finding]) {
         let notes = side_notes(view, self.has_room(findings));
         self.notes.extend(notes);
-        // A lock is one of the findings.
-        if let Some(run) = runbook_diagnosis::advice::stopped_run(view) {
+        self.add_stopped_run(view);
+        if let Some(run) = stopped_run(view)
+            && findings.is_empty()
+            && !self.steps.has_way()
+        {
+            self.steps = run.next_steps();
+        }
+    }
+
+    /// Warns of a run that has stopped halfway. A run that still has its lock is one of the findings.
+    pub fn add_stopped_run(&mut self, view: &View) {
+        if let Some(run) = stopped_run(view) {
             self.warn(run.describe(), Vec::new());
-            if findings.is_empty() && !self.steps.has_way() {
-                self.steps = run.next_steps();
-            }
         }
     }
 
