@@ -208,7 +208,7 @@ impl View {
         let advertises_other_address = !listed.any(|address| is_own(&address))
             && addresses_in(settings, "initial-advertise-peer-urls").any(|ip| is_own(&ip));
         let is_on_other_host = home_of(entry, self)
-            .is_some_and(|(home, tie)| home.host != member.host && tie > Tie::Name);
+            .is_some_and(|(home, tie)| home.host != member.host && tie >= Tie::Settings);
         entry.name == member.name && !advertises_other_address && !is_on_other_host
     }
 

@@ -101,7 +101,7 @@ pub fn lost_members(view: &View) -> Result<Vec<HostName>, MayBeOnHost<'_>> {
     let listed = view.cluster.membership().unwrap_or_default().iter();
     let homes = listed.filter_map(|member| home_of(member, view));
     let with_member: BTreeSet<_> = homes
-        .filter(|(_, tie)| *tie > Tie::Name)
+        .filter(|(_, tie)| *tie >= Tie::Settings)
         .map(|(spec, _)| &spec.host)
         .collect();
     for host in view.specs.keys().filter(|host| !with_member.contains(host)) {
@@ -157,7 +157,7 @@ pub fn is_accounted_for(member: &Member, view: &View) -> bool {
     match home_of(member, view) {
         Some((_, Tie::Answer)) => true,
         Some((spec, Tie::Address)) => view.cluster.members.get(&spec.host).is_some_and(has_failed),
-        Some((_, Tie::Settings | Tie::Name)) | None => false,
+        Some((_, Tie::Settings | Tie::FormerAddress | Tie::Name)) | None => false,
     }
 }
 

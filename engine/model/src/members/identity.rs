@@ -6,7 +6,7 @@
 //! is, and whatever gives a member up asks for that.
 
 use crate::cluster::{Member, MemberProbe, MemberStatus};
-use crate::endpoint_url::is_loopback;
+use crate::endpoint_url::{EndpointUrl, is_loopback};
 use crate::host::{HostName, MemberSpec};
 use crate::hostless::connected_host;
 use crate::sight::{Sight, has_data};
@@ -17,6 +17,8 @@ use crate::view::View;
 pub enum Tie {
     /// Both have the same name, and nothing shows that the member is elsewhere.
     Name,
+    /// The same, and the settings on the host still have the member's address, which the host has lost.
+    FormerAddress,
     /// The settings on the host have the member's peer URL. Those of a clone have it, too.
     Settings,
     /// The member's peer URL leads to the host.
@@ -90,10 +92,12 @@ pub(crate) fn tie(member: &Member, spec: &MemberSpec, view: &View) -> Option<Tie
         } else {
             Tie::Settings
         }
-    } else if is_namesake(member, spec, view) {
-        Tie::Name
-    } else {
+    } else if !is_namesake(member, spec, view) {
         return None;
+    } else if had_address(member, spec) {
+        Tie::FormerAddress
+    } else {
+        Tie::Name
     };
     (!answers_as_another(member, spec, view)).then_some(tie)
 }
@@ -135,6 +139,12 @@ fn has_peer_address(spec: &MemberSpec, view: &View) -> bool {
     };
     // Kubernetes gives a pod its DNS name.
     is_from_inventory || spec.is_pod || is_loopback(&spec.peer_url()) || is_on_interface()
+}
+
+fn had_address(member: &Member, spec: &MemberSpec) -> bool {
+    let urls = member.peer_urls.iter();
+    urls.filter_map(|url| EndpointUrl::parse(url)?.ip())
+        .any(|ip| spec.former_addresses.contains(&ip))
 }
 
 fn is_namesake(member: &Member, spec: &MemberSpec, view: &View) -> bool {

@@ -119,7 +119,7 @@ impl<'p> ChangesAhead<'p> {
         }
 
         // An operator may remove a member that runs out of reach, but not another one by mistake.
-        let needs_proof = initiator == Initiator::Repair || tie == Tie::Name;
+        let needs_proof = initiator == Initiator::Repair || tie < Tie::Settings;
         let why = match contact {
             Contact::Connected(peer) if needs_proof || is_down => {
                 format!("`{peer}` is connected to it")

@@ -45,6 +45,17 @@ fn a_name_only_counts_until_the_member_shows_up_elsewhere() {
 }
 
 #[test]
+fn a_host_that_has_lost_the_members_address_has_more_than_its_name() {
+    let mut view = three(|view| wipe(view, 3));
+    let former = view.specs[&host(3)].address.parse().unwrap();
+    has_other_address(&mut view, 3);
+    view.specs.get_mut(&host(3)).unwrap().former_addresses = vec![former];
+    assert_eq!(home(&view, 3), Some((host(3), Tie::FormerAddress)));
+    connects_leader_to(&mut view, &[2, 3]);
+    assert_eq!(home(&view, 3), None);
+}
+
+#[test]
 fn the_default_id_means_the_member_that_has_the_data() {
     let mut view = healthy_cluster(2);
     for (n, revision) in [(1, 10), (2, 1)] {
