@@ -331,9 +331,14 @@ impl DatabaseFile for StagedFile {
         events.await;
         let mut bytes = std::fs::read(&self.path).unwrap();
         if let Some(write) = self.damages {
-            let mark = &value(write)[..20];
-            let at = bytes.windows(20).rposition(|part| part == mark).unwrap();
-            bytes[at] ^= 1;
+            // Free pages may have old copies of the value, before and after the one in use.
+            let mark = &value(write)[..10];
+            let is_start =
+                |at: &usize| bytes[*at..].starts_with(mark) && !bytes[..*at].ends_with(mark);
+            let starts: Vec<_> = (0..bytes.len()).filter(is_start).collect();
+            for at in starts {
+                bytes[at] ^= 1;
+            }
         }
         let part = &bytes[range.start as usize..range.end as usize];
         copy.reopen()
@@ -471,7 +476,7 @@ async fn a_copy_that_is_not_proven_is_not_used() {
     let refusal = async |file: StagedFile| {
         let (revision, unused) = file.back_up(&member, &slow_link_to(&member).await).await;
         assert_eq!(revision, member.revision());
-        unused.unwrap()
+        unused.unwrap_or_else(|| "nothing: the file was used, or never tried".to_owned())
     };
 
     // Verification can't see a changed value.
