@@ -178,7 +178,14 @@ fn restores_the_same_snapshot_again_only_on_request() {
         .runbook(&restore)
         .assert_stderr(0, &["Nothing to do", "`-e again=true`"]);
     cluster.etcdctl(&["put", "key", "later"]);
-    cluster.assert_refuses(3, &restore, &["already restored", "-e again=true"]);
+    cluster.assert_refuses(
+        3,
+        &restore,
+        &[
+            "already restored from this snapshot by run 2",
+            "-e again=true",
+        ],
+    );
     let unforced = cluster.sandbox.runbook(&exec("restore", "2.inv", &[]));
     unforced.assert_stderr(0, &["Nothing to do", "written or deleted since stays"]);
     assert_eq!(value(&cluster, "key"), "later");
@@ -328,6 +335,9 @@ fn says_that_no_snapshot_holds_v2_keys() {
         let discard = [&OVER_LIVE[..], &["--override", "discard-data"]].concat();
         run("restore", &discard).assert_stderr(0, &[of_snapshot]);
         let after = run("backup", &[]);
-        assert!(!after.stderr.contains("v2"), "{}", after.stderr);
+        // These two names are random, and may contain any two characters.
+        let dir = cluster.sandbox.path().to_str().unwrap();
+        let text = after.stderr.replace(dir, "").replace(&cluster.name(), "");
+        assert!(!text.contains("v2"), "{text}");
     }
 }
