@@ -1,11 +1,13 @@
 //! A run never calls a broken cluster done, and its plan and result say what is known.
 
 use std::fs;
+use std::os::unix::fs::{MetadataExt as _, symlink};
 
 use crate::local_cluster::LocalCluster;
 use crate::support::Fixture;
 
 const ROOT_PASSWORD: [&str; 2] = ["-e", "root_password=sesame"];
+const REPLACE_FILES: [&str; 4] = ["--override", "replace-files", "--reason", "a test"];
 
 fn runbook(lines: &str) -> String {
     format!(
@@ -150,4 +152,97 @@ fn logins_are_only_required_after_a_question() {
         assert_eq!(exit_code, code, "{text}");
         assert!(cluster.etcdctl(&["auth", "status"]).contains(status));
     }
+}
+
+/// The plan can't know whether a shell command stops the member, and doesn't follow links.
+#[runbook_test::needs(server)]
+#[test]
+fn the_host_keeps_the_files_that_etcd_has_open() {
+    let cluster = LocalCluster::new(1, 1);
+    let sandbox = &cluster.sandbox;
+    cluster.etcdctl(&["put", "key", "kept"]);
+    sandbox.write("junk", b"junk");
+    sandbox.write("templates/junk", b"junk");
+    symlink("e1/data/member", sandbox.path().join("alias")).unwrap();
+    let exec = |lines: &str| {
+        let step = format!(
+            "param dir: path = \".\"\nstep \"Write\" on members rolling 1 {{\n{lines}\n}}\non failure {{ rollback }}"
+        );
+        sandbox.write("own.etcdrb", runbook(&step).as_bytes());
+        sandbox.runbook(&[&["exec", "own.etcdrb", "-yi", "1.inv"], &REPLACE_FILES[..]].concat())
+    };
+
+    for file in ["snap/db", "wal/0000000000000000-0000000000000000.wal"] {
+        let path = sandbox.path().join("alias").join(file);
+        let inode = path.metadata().unwrap().ino();
+        for line in [
+            format!(r#"template "junk" to "{{dir}}/e1/data/member/{file}""#),
+            format!(r#"upload "{{dir}}/junk" to "{{dir}}/e1/data/member/{file}""#),
+            format!(r#"link "{{dir}}/e1/data/member/{file}" to "/dev/null""#),
+            format!(r#"copy "{{dir}}/junk" to "{{dir}}/alias/{file}""#),
+            format!(r#"file "{{dir}}/alias/{file}" absent"#),
+        ] {
+            let output = exec(&format!("shell \"true\" leaves etcd undo {{ }}\n{line}"));
+            assert_eq!(path.metadata().unwrap().ino(), inode, "{line}");
+            output.assert_stderr(5, &["stop the member first"]);
+        }
+    }
+
+    cluster.kill(1);
+    crate::incidents::start(&cluster, 1);
+    assert!(cluster.etcdctl(&["get", "key"]).contains("kept"));
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_rollback_keeps_a_database_that_etcd_has_opened_since() {
+    let cluster = LocalCluster::new(1, 1);
+    let sandbox = &cluster.sandbox;
+    let database = sandbox.path().join("e1/data/member/snap/db");
+    cluster.etcdctl(&["put", "before", "kept"]);
+    cluster.kill(1);
+    // An unused page makes it another file with the same data.
+    let longer = [fs::read(&database).unwrap(), vec![0; 4096]].concat();
+    sandbox.write("longer", &longer);
+    let step = "param dir: path = \".\"\nstep \"Write\" on members { upload \"{dir}/longer\" to \"{dir}/e1/data/member/snap/db\" }";
+    let text = runbook(step).replace("require cluster-healthy(members)\n", "");
+    sandbox.write("own.etcdrb", text.as_bytes());
+    cluster.succeeds(&[&["exec", "own.etcdrb", "-yi", "1.inv"], &REPLACE_FILES[..]].concat());
+
+    crate::incidents::start(&cluster, 1);
+    cluster.etcdctl(&["put", "after", "kept"]);
+    let inode = database.metadata().unwrap().ino();
+    let output = sandbox.runbook(&["rollback", "last", "--yes"]);
+    assert_eq!(
+        database.metadata().unwrap().ino(),
+        inode,
+        "{}",
+        output.stderr
+    );
+    output.assert_stderr(9, &["stop the member first"]);
+
+    cluster.kill(1);
+    sandbox
+        .runbook(&["rollback", "last", "--yes"])
+        .assert_stderr(5, &[]);
+    crate::incidents::start(&cluster, 1);
+    for key in ["before", "after"] {
+        assert!(cluster.etcdctl(&["get", key]).contains("kept"), "{key}");
+    }
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn repair_warns_of_a_run_that_has_stopped() {
+    let cluster = LocalCluster::new(1, 1);
+    let sandbox = &cluster.sandbox;
+    let steps = "param dir: path = \".\"\nstep \"Make\" on members { directory \"{dir}/made\" }\nstep \"Fail\" on members { shell \"false\" leaves etcd }";
+    sandbox.write("own.etcdrb", runbook(steps).as_bytes());
+    let failed = sandbox.runbook(&["exec", "own.etcdrb", "-yi", "1.inv"]);
+    failed.assert_stderr(2, &[]);
+    cluster.kill(1);
+    let output = sandbox.runbook(&["repair", "-i", "1.inv", "--dry-run"]);
+    let text = output.stdout + &output.stderr;
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.contains("has stopped at step 2"), "{text}");
 }

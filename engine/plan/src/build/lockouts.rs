@@ -29,7 +29,7 @@ impl PlanBuilder<'_> {
         host: &HostName,
         planned: &PlannedAction,
     ) -> PlanResult<()> {
-        // The author's own command may have stopped the member.
+        // The author's own command may have stopped the member. The host checks again before it writes.
         if self.has_own_program || !planned.may_change() {
             return Ok(());
         }

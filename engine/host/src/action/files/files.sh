@@ -232,7 +232,7 @@ keep_files() {
   for next in $list; do
     "f$next" file_words
     eval "sum=\${sum_$next:-} kind=\${kind_$next:-} size=\${size_$next:-}"
-    case $kind in "regular"*) [ "$sum" = "$SUM" ] || is_large "$size" || is_secret "$P" || set -- "$@" "$P" ;; esac
+    case $kind in "regular"*) [ "$sum" = "$SUM" ] || is_large "$size" || is_secret "$P" || is_open_data "$P" || set -- "$@" "$P" ;; esac
   done
   [ $# -gt 1 ] || return 0
   copies=$D/kept
@@ -379,7 +379,7 @@ remove_file() {
   [ -e "$1" ] || [ -L "$1" ] || return 0
   [ -L "$1" ] || [ -f "$1" ] || fail "\`$1\` is not a regular file"
   can_replace "$1"
-  [ -z "$2" ] || keep "$1" removal
+  if [ -n "$2" ]; then keep "$1" removal; else spare_open_data "$1"; fi
   must rm -f -- "$1"
   settle_later "${1%/*}/"
   changed

@@ -6,6 +6,7 @@
 # state before the step. Only the first attempt of a step keeps a file: later ones would find what
 # that one wrote. Only this shell's user can enter the directory with the copies, so keys stay secret.
 # The copies are deleted with the run's receipts (see `prune`), or when they are restored.
+# Both functions refuse a database or WAL that etcd has open, which the plan can't always foresee.
 #
 # Two kinds of files stay next to the original, and the run's directory only has a note:
 # - A file with secrets from a template stays there until another run replaces the file.
@@ -42,6 +43,7 @@ write_note() {
 
 # keep FILE [CHANGE]: CHANGE is `removal`, or `access` if only the mode or the owner changes.
 keep() {
+  spare_open_data "$1"
   kept_as "$1"
   ! is_kept || return 0
   [ -d "${MADE%/*}" ] || must mkdir -m 700 -- "${MADE%/*}"
@@ -126,9 +128,11 @@ put_back() {
   done
   kept_as "$1"
   if is_kept; then
+    spare_open_data "$1"
     restore_kept "$1"
   elif is_made "$1"; then
     [ -e "$1" ] || [ -L "$1" ] || return 0
+    spare_open_data "$1"
     must rm -f -- "$1"
     changed
   elif [ -e "$NOTE" ] || ! has_receipts; then

@@ -25,6 +25,26 @@ can_rename() {
   w_said=$(touch -c -r "$1" -- "$1" 2>&1) || fail "\`$1\` is immutable or read-only: ${w_said##*: }"
 }
 
+# is_open_data FILE: whether it's a database or WAL that an etcd has open. Inodes are compared, because
+# the path differs in a container and behind a link.
+is_open_data() {
+  case ${1##*/} in db | ????????????????-????????????????.wal) ;; *) return 1 ;; esac
+  find_etcds
+  for w_pid in $FOUND_PIDS; do
+    for w_fd in "/proc/$w_pid"/fd/*; do
+      # shellcheck disable=SC3013 # dash, bash and BusyBox all have it.
+      [ ! "$w_fd" -ef "$1" ] || return 0
+    done
+  done
+  return 1
+}
+
+# spare_open_data FILE: etcd would go on serving from the old file, so the loss would only show at its
+# next start.
+spare_open_data() {
+  ! is_open_data "$1" || fail "an etcd (process $w_pid) would lose its data in \`$1\`: stop the member first"
+}
+
 can_replace() {
   [ -L "$1" ] || [ ! -d "$1" ] || fail "\`$1\` is a directory"
   can_rename "$1"
