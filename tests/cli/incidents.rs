@@ -246,3 +246,42 @@ fn rollback_starts_a_member_that_a_bad_setting_stopped() {
     assert_eq!(undone.code, 5, "{}{}", undone.stdout, undone.stderr);
     wait_until_healthy(&cluster);
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn status_says_what_to_do_about_a_mistyped_peer_url() {
+    let cluster = LocalCluster::new(3, 3);
+    let status = || {
+        // On a busy machine, other warnings may take the room of the short screen.
+        let text = cluster.sandbox.runbook(&["status", "-vi", "3.inv"]).stdout;
+        text.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let wrong = format!("127.0.0.1:{}", crate::ports::free_port("127.0.0.1"));
+
+    // In `member add`.
+    let url = format!("--peer-urls=https://{wrong}");
+    let added = cluster.etcdctl(&["member", "add", "typo", "--learner", &url]);
+    let id = added.split_whitespace().nth(1).unwrap();
+    let member = format!("member={id}");
+    let advice = format!("remove the member with `runbook exec scale-down.etcdrb -e {member}`");
+    let text = status();
+    assert!(
+        text.contains(&advice) && !text.contains("etcd_name"),
+        "{text}"
+    );
+    cluster.succeeds(&["exec", "scale-down.etcdrb", "-e", &member, "-yi", "3.inv"]);
+    assert!(!cluster.etcdctl(&["member", "list"]).contains(id));
+
+    // In a member's configuration.
+    cluster.kill(2);
+    let config = cluster.sandbox.path().join("e2/etcd.conf");
+    let listens = |address: &str| format!("LISTEN_PEER_URLS=https://{address}");
+    let right = listens(&format!("127.0.0.1:{}", cluster.ports[1].1));
+    let text = fs::read_to_string(&config).unwrap();
+    assert!(text.contains(&right), "{text}");
+    fs::write(&config, text.replace(&right, &listens(&wrong))).unwrap();
+    start(&cluster, 2);
+    wait_until_healthy(&cluster);
+    let text = status();
+    assert!(text.contains("its `listen-peer-urls`"), "{text}");
+}

@@ -413,11 +413,13 @@ fn strangers(view: &View) -> impl Iterator<Item = Finding> {
             } else {
                 ""
             };
-            let removal = if view.quorum().holds() {
-                let removal = EXEC.with(&format!("scale-down.etcdrb -e member={:x}", member.id));
-                format!("; if its machine is gone for good, {removal} removes it")
-            } else {
+            let scale_down = EXEC.with(&format!("scale-down.etcdrb -e member={:x}", member.id));
+            let removal = if !view.quorum().holds() {
                 String::new()
+            } else if member.name.is_empty() {
+                format!(" with {scale_down}")
+            } else {
+                format!("; if its machine is gone for good, {scale_down} removes it")
             };
             Finding::new(Cause::NotInInventory, summary)
                 .shown_by([format!(
@@ -425,7 +427,7 @@ fn strangers(view: &View) -> impl Iterator<Item = Finding> {
                     member.id,
                     member.peer_urls.join(",")
                 )])
-                .with_task(format!("{}{removal}", hints::FOREIGN_MEMBER))
+                .with_task(format!("{}{removal}", hints::foreign_member(member)))
         })
 }
 

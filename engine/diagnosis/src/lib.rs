@@ -88,6 +88,7 @@ use runbook_model::etcd_log::log_output;
 use runbook_model::facts::{EvidenceQuery, ProbeRequest, ServiceQuery};
 use runbook_model::guard::{peers, service};
 use runbook_model::host::{HostName, MemberSpec, ServiceManager};
+use runbook_model::inspection::{Defect, Subject};
 use runbook_model::installation::Runtime;
 use runbook_model::peer_tls::PEER_FILES;
 use runbook_model::view::{EvidenceQuestions, View};
@@ -211,20 +212,26 @@ fn complaint_age_s(view: &View) -> Option<i64> {
 }
 
 fn not_restartable(host: &HostName, view: &View) -> Option<Finding> {
-    let defects = view
-        .inspection
-        .as_ref()?
-        .defects()
-        .filter(|defect| defect.host == host);
-    let evidence: BTreeSet<_> = defects.map(|defect| defect.what.to_owned()).collect();
-    (!evidence.is_empty()).then(|| {
-        Finding::new(
-            Cause::NotRestartable,
-            "it runs, but may not serve after its next start",
-        )
-        .shown_by(evidence)
-        .with_task("correct that before any member restarts")
-    })
+    let defects = view.inspection.as_ref()?.defects();
+    let defects: Vec<_> = defects.filter(|defect| defect.host == host).collect();
+    if defects.is_empty() {
+        return None;
+    }
+
+    // The cause of a failed connection is usually not on the host that has tried it.
+    let is_path = |defect: &Defect<'_>| matches!(defect.subject, Subject::PathTo(_));
+    let task = if defects.iter().all(is_path) {
+        "before any member restarts, check that peer's address, its `listen-peer-urls`, and the firewalls"
+    } else {
+        "correct that before any member restarts"
+    };
+    let evidence: BTreeSet<_> = defects
+        .iter()
+        .map(|defect| defect.what.to_owned())
+        .collect();
+    let summary = "it runs, but may not serve after its next start";
+    let finding = Finding::new(Cause::NotRestartable, summary);
+    Some(finding.shown_by(evidence).with_task(task))
 }
 
 /// The files that say how the member runs.

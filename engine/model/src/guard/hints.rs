@@ -2,11 +2,9 @@
 //! the same. Which runbook repairs a cluster depends on much more than one guard sees, so no hint
 //! names one: the screen of a refusal ends with a command that was planned.
 
-use crate::cluster::SilentCause;
+use crate::cluster::{Member, SilentCause};
 use crate::host::MemberSpec;
 
-/// For a member that isn't in the inventory.
-pub const FOREIGN_MEMBER: &str = "if it runs on one of these hosts, set `etcd_name` there to its name; otherwise add its host to those of `-i`";
 pub(super) const LAGGING: &str = "wait until it has caught up";
 pub(super) const MISSING_MEMBERS: &str =
     "add them to the cluster first, or remove them from the inventory group";
@@ -17,6 +15,15 @@ pub(super) const SINGLE_MEMBER: &str =
     "a single member can't stop without an outage: add more members first";
 /// For members that are down, have no leader, or were never promoted.
 pub const REPAIR: &str = "repair the cluster first";
+
+/// For a member that isn't in the inventory. One that never started has no name to look for.
+pub const fn foreign_member(member: &Member) -> &'static str {
+    if member.name.is_empty() {
+        "if its peer URL is right, add its host to those of `-i`; otherwise remove the member"
+    } else {
+        "if it runs on one of these hosts, set `etcd_name` there to its name; otherwise add its host to those of `-i`"
+    }
+}
 
 impl SilentCause {
     /// How to get an answer from the member, if there is one clear fix.

@@ -82,7 +82,7 @@ fn foreign_member(member: &Member) -> MemberProblem {
             "the cluster has a member {} that is on none of the given hosts",
             member_text(member, None)
         ),
-        help: hints::FOREIGN_MEMBER.to_owned(),
+        help: hints::foreign_member(member).to_owned(),
     }
 }
 

@@ -176,11 +176,13 @@ fn reports_members_that_are_not_in_the_inventory() {
     violated(settled(&view, &[]), foreign, FOREIGN);
     violated(settled(&view, &[3]), foreign, FOREIGN);
     violated(matches(&view), foreign, FOREIGN);
-    // If it never started, either.
+    // One that never started has no name.
     change_member_lists(&mut view, |l| l[2].name.clear());
     let unnamed =
         "the cluster has a member 3 (https://198.18.0.13:2380) that is on none of the given hosts";
-    violated(settled(&view, &[]), unnamed, FOREIGN);
+    let help =
+        "if its peer URL is right, add its host to those of `-i`; otherwise remove the member";
+    violated(settled(&view, &[]), unnamed, help);
 }
 
 #[test]
