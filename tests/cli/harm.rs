@@ -172,7 +172,11 @@ fn the_host_keeps_the_files_that_etcd_has_open() {
         sandbox.runbook(&[&["exec", "own.etcdrb", "-yi", "1.inv"], &REPLACE_FILES[..]].concat())
     };
 
-    for file in ["snap/db", "wal/0000000000000000-0000000000000000.wal"] {
+    // etcd doesn't keep these open, and a new member has none yet.
+    let snap = "snap/0000000000000001-0000000000000001.snap";
+    sandbox.write(&format!("alias/{snap}"), b"state");
+
+    for file in ["snap/db", "wal/0000000000000000-0000000000000000.wal", snap] {
         let path = sandbox.path().join("alias").join(file);
         let inode = path.metadata().unwrap().ino();
         for line in [
@@ -189,6 +193,7 @@ fn the_host_keeps_the_files_that_etcd_has_open() {
     }
 
     cluster.kill(1);
+    fs::remove_file(sandbox.path().join("alias").join(snap)).unwrap();
     crate::incidents::start(&cluster, 1);
     assert!(cluster.etcdctl(&["get", "key"]).contains("kept"));
 }
