@@ -414,12 +414,13 @@ fn strangers(view: &View) -> impl Iterator<Item = Finding> {
                 ""
             };
             let scale_down = EXEC.with(&format!("scale-down.etcdrb -e member={:x}", member.id));
-            let removal = if !view.quorum().holds() {
-                String::new()
-            } else if member.name.is_empty() {
-                format!(" with {scale_down}")
-            } else {
-                format!("; if its machine is gone for good, {scale_down} removes it")
+            let removal = match (member.name.is_empty(), view.quorum().holds()) {
+                (true, true) => format!(" with {scale_down}"),
+                (true, false) => " once quorum is back".to_owned(),
+                (false, true) => {
+                    format!("; if its machine is gone for good, {scale_down} removes it")
+                }
+                (false, false) => String::new(),
             };
             Finding::new(Cause::NotInInventory, summary)
                 .shown_by([format!(

@@ -1,7 +1,7 @@
 //! Findings and remedies where little is known, or where the obvious remedy would do harm.
 
 use runbook_diagnosis::{Cause, diagnose, evidence_requests, remedies, warnings};
-use runbook_model::cluster::Alarm;
+use runbook_model::cluster::{Alarm, SilentCause};
 use runbook_model::data::KeyEvidence;
 use runbook_model::data::reading::unproven_pairs;
 use runbook_model::facts::Launcher;
@@ -366,4 +366,25 @@ fn a_member_that_the_limit_leaves_out_is_no_stranger() {
     assert!(causes(&view).contains(&Cause::NotInInventory));
     view.coverage = Coverage::SomeMembers;
     assert!(!causes(&view).contains(&Cause::NotInInventory));
+}
+
+#[test]
+fn a_stranger_that_never_started_can_only_be_removed_with_quorum() {
+    let task = |view: &View| {
+        let mut findings = diagnose(view).into_iter();
+        let stranger = findings.find(|found| found.cause == Cause::NotInInventory);
+        stranger.unwrap().task.unwrap()
+    };
+    let mut view = healthy_cluster(3);
+    view.specs.remove(&host(3));
+    view.cluster.members.remove(&host(3));
+    for n in [1, 2] {
+        let listed = status(&mut view, n).members.as_mut().unwrap();
+        listed[2].name.clear();
+    }
+    assert!(task(&view).contains("scale-down"), "{}", task(&view));
+
+    silence(&mut view, 2, SilentCause::Down);
+    let text = task(&view);
+    assert!(text.ends_with("once quorum is back"), "{text}");
 }
