@@ -226,7 +226,14 @@ fn a_rollback_keeps_a_database_that_etcd_has_opened_since() {
     );
     output.assert_stderr(9, &["stop the member first"]);
 
+    // Of an etcd whose process is hidden, the host only sees the lock.
     cluster.kill(1);
+    let held = fs::File::open(&database).unwrap();
+    held.lock().unwrap();
+    let output = sandbox.runbook(&["rollback", "last", "--yes"]);
+    output.assert_stderr(9, &["stop the member first"]);
+    drop(held);
+
     sandbox
         .runbook(&["rollback", "last", "--yes"])
         .assert_stderr(5, &[]);

@@ -33,6 +33,8 @@ is_open_data() {
     ????????????????-????????????????.snap) set -- "${1%/*}/db" ;;
     *) return 1 ;;
   esac
+  # The database's lock also shows an etcd whose process or open files this user can't see.
+  case ${1%/*} in */snap | */wal) ! is_locked "${1%/*}/../.." || return 0 ;; esac
   find_etcds
   for w_pid in $FOUND_PIDS; do
     for w_fd in "/proc/$w_pid"/fd/*; do
@@ -46,7 +48,7 @@ is_open_data() {
 # spare_open_data FILE: etcd would go on serving from the old file, so the loss would only show at its
 # next start.
 spare_open_data() {
-  ! is_open_data "$1" || fail "an etcd (process $w_pid) would lose its data in \`$1\`: stop the member first"
+  ! is_open_data "$1" || fail "a running etcd would lose its data in \`$1\`: stop the member first"
 }
 
 can_replace() {
