@@ -251,3 +251,21 @@ fn lets_in_loops_reach_limits_guards_and_procedures() {
         .runbook(&["test", "own.etcdrb"])
         .assert_stderr(0, &[]);
 }
+
+#[test]
+fn a_rollback_puts_back_a_link_to_a_directory() {
+    let lines =
+        step("link \"{dir}/current\" to \"{dir}/new\"\nlink \"{dir}/added\" to \"{dir}/new\"");
+    let fixture = Fixture::with_lines("relink", &lines);
+    let sandbox = &fixture.sandbox;
+    sandbox.write("old/file", b"old");
+    sandbox.write("new/file", b"new");
+    symlink("old", sandbox.path().join("current")).unwrap();
+    exec(&fixture).assert_stderr(0, &[]);
+    assert_eq!(fixture.text_of("current/file"), "new");
+
+    let undone = sandbox.runbook(&["rollback", "last", "--yes"]);
+    undone.assert_stderr(5, &[]);
+    assert_eq!(fixture.text_of("current/file"), "old");
+    assert!(!fixture.has_file("added") && fixture.has_file("new/file"));
+}

@@ -144,7 +144,7 @@ put_back() {
 }
 
 restore_kept() {
-  [ ! -d "$1" ] || fail "\`$1\` is a directory"
+  [ -L "$1" ] || [ ! -d "$1" ] || fail "\`$1\` is a directory"
   # shellcheck disable=SC3013 # dash, bash and BusyBox all have it.
   if [ ! -L "$1" ] && [ ! -L "$KEPT" ] && [ "$KEPT" -ef "$1" ]; then
     # The step has made a hard link, and then failed.
