@@ -245,6 +245,34 @@ fn a_rollback_keeps_a_database_that_etcd_has_opened_since() {
 
 #[runbook_test::needs(server)]
 #[test]
+fn the_link_to_a_running_members_data_stays() {
+    let cluster = LocalCluster::new(1, 1);
+    let sandbox = &cluster.sandbox;
+    let at = |path: &str| sandbox.path().join(path);
+    cluster.kill(1);
+    fs::rename(at("e1/data"), at("e1/disk")).unwrap();
+    for link in ["e1/data", "e1/alias"] {
+        symlink("disk", at(link)).unwrap();
+    }
+    sandbox.write("other/file", b"");
+    crate::incidents::start(&cluster, 1);
+    cluster.etcdctl(&["put", "key", "kept"]);
+    let relink = |link: &str| {
+        let step = format!(
+            "param dir: path = \".\"\nstep \"Link\" on members rolling 1 {{ link \"{{dir}}/{link}\" to \"{{dir}}/other\" }}"
+        );
+        sandbox.write("own.etcdrb", runbook(&step).as_bytes());
+        sandbox.runbook(&["exec", "own.etcdrb", "-yi", "1.inv"])
+    };
+
+    relink("e1/data").assert_stderr(10, &["would lose its data"]);
+    assert!(at("e1/data/member/snap/db").exists());
+    relink("e1/alias").assert_stderr(0, &[]);
+    assert!(at("e1/alias/file").exists());
+}
+
+#[runbook_test::needs(server)]
+#[test]
 fn repair_warns_of_a_run_that_has_stopped() {
     let cluster = LocalCluster::new(1, 1);
     let sandbox = &cluster.sandbox;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use runbook_model::action::{Action, Resource};
 use runbook_model::guard::Guard;
-use runbook_model::host::HostName;
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::{HostWork, Place, PlanStep, PlannedAction};
 use runbook_model::systemd::unit_name;
-use runbook_model::tree::paths_within;
+use runbook_model::tree::{is_within, paths_within};
 
 use super::PlanBuilder;
 use crate::error::{PlanResult, quoted, refuse};
@@ -33,13 +33,15 @@ impl PlanBuilder<'_> {
         if self.has_own_program || !planned.may_change() {
             return Ok(());
         }
-        for resource in planned
-            .action
-            .resources()
-            .filter(|one| one.changes_data_file())
-        {
-            let installation = self.members_view().installation_on_host(host);
-            if let Some(file) = installation.and_then(|found| found.dependency_on(resource))
+        let view = self.members_view();
+        for resource in planned.action.resources() {
+            let is_data = resource.changes_data_file()
+                || resource
+                    .replaced_path()
+                    .is_some_and(|path| self.is_link_to_data(host, path));
+            if is_data
+                && let Some(installation) = view.installation_on_host(host)
+                && let Some(file) = installation.dependency_on(resource)
                 && self.may_serve(host)
             {
                 return refuse(
@@ -52,6 +54,19 @@ impl PlanBuilder<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether the member reaches its data through this symbolic link. Any other link to the same
+    /// directory may be changed.
+    fn is_link_to_data(&self, host: &HostName, path: &str) -> bool {
+        let facts = self.prediction.view.facts(host);
+        let file = facts.and_then(|facts| facts.files.get(path));
+        if file.is_none_or(|file| file.target.is_none()) {
+            return false;
+        }
+        let spec = self.members_view().specs.get(host);
+        let mut dirs = spec.into_iter().flat_map(MemberSpec::data_dirs);
+        dirs.any(|dir| is_within(&dir, path) || is_within(path, &format!("{dir}/member")))
     }
 
     /// Only the state after a whole step counts: a later line may correct an earlier one.

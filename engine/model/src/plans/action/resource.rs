@@ -184,17 +184,23 @@ impl<'a> Resource<'a> {
         path.contains(run).then_some(path)
     }
 
-    /// Whether the content of a member's database or log is changed as a plain file. Only etcd's
-    /// names show that for a stopped member, or for a copy of its directory.
-    pub fn changes_data_file(self) -> bool {
+    /// The path of a file or link that gets new content, or is removed.
+    pub const fn replaced_path(self) -> Option<&'a str> {
         let Self::File { path, state } = self else {
-            return false;
+            return None;
         };
         let keeps_content = matches!(
             state,
             FileState::Directory(_) | FileState::NewAccess(_) | FileState::SafetyCopy
         );
-        !keeps_content && is_data_file(Path::new(path))
+        if keeps_content { None } else { Some(path) }
+    }
+
+    /// Whether the content of a member's database or log is changed as a plain file. Only etcd's
+    /// names show that for a stopped member, or for a copy of its directory.
+    pub fn changes_data_file(self) -> bool {
+        self.replaced_path()
+            .is_some_and(|path| is_data_file(Path::new(path)))
     }
 
     /// The name that is planned for the old content of a data directory.
