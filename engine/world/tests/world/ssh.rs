@@ -211,17 +211,20 @@ async fn f01_f02_f03_survives_cut_connections() {
 
     // The first order of a shell also brings its functions.
     for (first_step, is_new_shell) in [(0, true), (100, false)] {
-        let prepare_shell = async || {
+        let prepare_shell = async |step: i64| {
             if is_new_shell {
                 lab.world.disconnect().await;
                 let request = ProbeRequest::default();
                 lab.world.probe(&lab.host, &request).await.unwrap();
+            } else {
+                // The last cut may have left a new shell.
+                apply(step + 1000, &lab.path("first")).await.unwrap();
             }
         };
 
         // Measure how many bytes an order needs.
         const PLENTY: i64 = 1 << 40;
-        prepare_shell().await;
+        prepare_shell(first_step + 99).await;
         proxy.cut_after(PLENTY, false);
         let outcomes = apply(first_step + 99, &lab.path("count")).await;
         assert_eq!(outcomes, Ok(vec![done(true), done(true)]));
@@ -232,7 +235,7 @@ async fn f01_f02_f03_survives_cut_connections() {
         for part in 0..14 {
             let step = first_step + part;
             let (count, budget) = (lab.path(&format!("count{step}")), whole * part / 13);
-            prepare_shell().await;
+            prepare_shell(step).await;
             proxy.cut_after(budget, false);
             let outcomes = apply(step, &count).await;
             cuts += usize::from(proxy.bytes_left() < 0);
