@@ -33,7 +33,7 @@ fn write_runbook(cluster: &LocalCluster, body: &str) {
     cluster.sandbox.write("own.etcdrb", text.as_bytes());
 }
 
-#[runbook_test::needs(server)]
+#[runbook_test::needs(server, full_run)]
 #[test]
 fn counts_what_a_restore_loses_and_reports_its_outage() {
     let cluster = LocalCluster::new(3, 3);

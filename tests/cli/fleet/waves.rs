@@ -63,7 +63,7 @@ impl LocalFleet {
     }
 }
 
-#[runbook_test::needs(server)]
+#[runbook_test::needs(server, full_run)]
 #[test]
 fn continues_from_any_machine() {
     let fleet = LocalFleet::planned(&["a", "b", "c"], &["--waves", "1,rest"]);

@@ -77,7 +77,7 @@ def test_the_real_ledger_fits_its_budgets() -> None:
     ("p::a soak 5 HEAD", ":1: expected"),
     ("p::a soak - -\np::a gate 5 -", ":2: p::a already has a row"),
     ("p::a gate - -", "no time for p::a"),
-    ("p::a gate 1800 -\np::b gate 1 -", "`gate` .* takes 1801 s"),
+    ("p::a gate 1000 -\np::b gate 1 -", "`gate` .* takes 1001 s"),
     ("p::a release 21600 -\np::b release - -", "`release` .* takes 21700 s"),
 ])
 def test_a_bad_ledger_is_refused(text: str, error: str) -> None:
@@ -89,8 +89,8 @@ def test_a_bad_ledger_is_refused(text: str, error: str) -> None:
     ("gate 20", 10, False, 10, False),
     ("gate 20", 30, False, 20, False),
     ("gate 20", 5000, False, 20, True),
-    ("gate 20", 1800, True, 1800, False),
-    ("gate 20", 1801, True, 20, True),
+    ("gate 20", 1000, True, 1000, False),
+    ("gate 20", 1001, True, 20, True),
     ("release -", 500, False, 500, False),
     ("release -", 21601, False, None, True),
     ("soak -", 21601, False, 21601, False),

@@ -150,7 +150,7 @@ fn alerts_fire() {
     run_promtool_tests(&alert_cases().cases.iter().map(test).collect::<Vec<_>>());
 }
 
-#[runbook_test::needs(tools, time)]
+#[runbook_test::needs(tools, time, full_run)]
 #[test]
 fn alerts_stay_quiet() {
     let never: Vec<_> = (0..26).map(|n| (n * 5, 0)).collect();
@@ -195,7 +195,7 @@ fn healthy_cluster_raises_no_alert() {
 }
 
 /// A template prints nothing for a label that doesn't exist.
-#[runbook_test::needs(tools, time)]
+#[runbook_test::needs(tools, time, full_run)]
 #[test]
 fn labels_in_descriptions_exist() {
     let test = |case: &AlertCase| {

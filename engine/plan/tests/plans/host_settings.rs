@@ -303,7 +303,7 @@ fn check_every_flag(tool: Tool) {
     }
 }
 
-#[runbook_test::needs(time)]
+#[runbook_test::needs(time, full_run)]
 #[test]
 fn every_flag_in_an_environment_file_is_kept_or_refused() {
     check_every_flag(kubespray);

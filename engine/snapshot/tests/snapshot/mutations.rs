@@ -58,7 +58,7 @@ fn unchecked_bytes(image: &TestImage) -> Vec<bool> {
     unchecked
 }
 
-#[runbook_test::needs(time)]
+#[runbook_test::needs(time, full_run)]
 #[test]
 fn finds_flipped_bits() {
     let image = image();
