@@ -16,15 +16,11 @@ struct NoFiles;
 
 impl Loader for NoFiles {
     fn template(&self, _: &str) -> Result<SourceText, LoaderError> {
-        Err(LoaderError::NotFound {
-            looked_in: Vec::new(),
-        })
+        Err(LoaderError::NotFound { looked_in: Vec::new() })
     }
 
     fn import(&self, _: &str, _: &str) -> Result<SourceText, LoaderError> {
-        Err(LoaderError::NotFound {
-            looked_in: Vec::new(),
-        })
+        Err(LoaderError::NotFound { looked_in: Vec::new() })
     }
 }
 
@@ -50,10 +46,7 @@ fn median(mut run: impl FnMut()) -> Duration {
 fn main() {
     for steps in [100, 1_000] {
         let text = common::generate_runbook(steps);
-        let source = SourceText {
-            name: "generated".to_owned(),
-            text: text.clone(),
-        };
+        let source = SourceText { name: "generated".to_owned(), text: text.clone() };
         let parsing = median(|| drop(parse(&text).expect("parses")));
         let checking = median(|| drop(check(source.clone(), &NoFiles).expect("checks")));
         let formatting = median(|| drop(format(&text).expect("formats")));

@@ -143,12 +143,10 @@ impl CheckedRunbook {
 
     /// The file and line of a span, as in `own.etcdrb:7`.
     pub fn line_of(&self, span: Span) -> String {
-        self.sources
-            .get(span.source)
-            .map_or_else(String::new, |source| {
-                let (line, _) = crate::diagnostic::line_column(&source.text, span.start);
-                format!("{}:{line}", source.name)
-            })
+        self.sources.get(span.source).map_or_else(String::new, |source| {
+            let (line, _) = crate::diagnostic::line_column(&source.text, span.start);
+            format!("{}:{line}", source.name)
+        })
     }
 
     /// What to do after a failure.
@@ -221,11 +219,7 @@ impl Parameter {
     /// The type as the author wrote it. To the checker, a `member` is a host.
     pub fn written_type(&self) -> String {
         let ty = self.ty.to_string();
-        if self.takes_members {
-            ty.replace(&self.ty.item().to_string(), "member")
-        } else {
-            ty
-        }
+        if self.takes_members { ty.replace(&self.ty.item().to_string(), "member") } else { ty }
     }
 }
 
@@ -379,8 +373,7 @@ impl GuardUse {
 
     /// Whether it has `quorum-safe(HOSTS, unless-single)`.
     pub fn spares_single_member(&self) -> bool {
-        self.built_ins()
-            .any(|guard| guard.arguments.contains_key(UNLESS_SINGLE))
+        self.built_ins().any(|guard| guard.arguments.contains_key(UNLESS_SINGLE))
     }
 
     /// Whether one of the two is the other with a `not`.
@@ -442,15 +435,8 @@ pub enum Conversion {
 }
 
 impl Conversion {
-    const ALL: [Self; 7] = [
-        Self::Version,
-        Self::Sha256,
-        Self::Url,
-        Self::File,
-        Self::Word,
-        Self::Host,
-        Self::Hosts,
-    ];
+    const ALL: [Self; 7] =
+        [Self::Version, Self::Sha256, Self::Url, Self::File, Self::Word, Self::Host, Self::Hosts];
 
     const fn as_str(self) -> &'static str {
         match self {
@@ -507,11 +493,7 @@ pub enum Item {
     /// `ensure GUARD within T`.
     Ensure(GuardUse),
     /// Items that have a role together.
-    Block {
-        kind: BlockKind,
-        items: Vec<Item>,
-        span: Span,
-    },
+    Block { kind: BlockKind, items: Vec<Item>, span: Span },
     /// `NAME(ARGUMENTS)`: a procedure call, expanded to the procedure's items with the arguments
     /// filled in.
     ProcedureCall {
@@ -524,11 +506,7 @@ pub enum Item {
 
 impl Item {
     pub(crate) const fn marker(kind: BlockKind, span: Span) -> Self {
-        Self::Block {
-            kind,
-            items: Vec::new(),
-            span,
-        }
+        Self::Block { kind, items: Vec::new(), span }
     }
 
     /// The items directly inside of it.

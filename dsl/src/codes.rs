@@ -36,10 +36,7 @@ impl CodeEntry {
             Code::UnknownFilter => {
                 let lists = [ANSIBLE_FILTERS, ANSIBLE_TESTS, PYTHON_METHODS].into_iter();
                 let names = lists.flat_map(|list| list.split(' '));
-                (
-                    "The filters, tests and methods besides minijinja's",
-                    names.collect(),
-                )
+                ("The filters, tests and methods besides minijinja's", names.collect())
             }
             _ => return self.explanation.to_owned(),
         };

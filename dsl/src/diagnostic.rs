@@ -38,10 +38,7 @@ impl Diagnostic {
         Self {
             code,
             message: message.into(),
-            labels: vec![Label {
-                span,
-                text: "here".to_owned(),
-            }],
+            labels: vec![Label { span, text: "here".to_owned() }],
             help: None,
             replacement: None,
             source: None,
@@ -59,19 +56,13 @@ impl Diagnostic {
 
     /// Adds a label.
     pub(crate) fn with_label(mut self, span: Span, text: impl Into<String>) -> Self {
-        self.labels.push(Label {
-            span,
-            text: text.into(),
-        });
+        self.labels.push(Label { span, text: text.into() });
         self
     }
 
     /// Adds a label to an existing diagnostic.
     pub(crate) fn add_label(&mut self, span: Span, text: impl Into<String>) {
-        self.labels.push(Label {
-            span,
-            text: text.into(),
-        });
+        self.labels.push(Label { span, text: text.into() });
     }
 
     pub(crate) fn help(mut self, text: impl Into<String>) -> Self {
@@ -93,8 +84,7 @@ impl Diagnostic {
     /// other help.
     pub(crate) fn suggest<'a>(self, word: &str, known: impl IntoIterator<Item = &'a str>) -> Self {
         let near = crate::suggest::nearest(word, known);
-        self.maybe_help(near.map(crate::suggest::question))
-            .replace_with(near)
+        self.maybe_help(near.map(crate::suggest::question)).replace_with(near)
     }
 
     /// Sets the source text of all labels.
@@ -107,20 +97,14 @@ impl Diagnostic {
 
     fn with_sources(mut self, sources: &Sources) -> Self {
         let named = |index: usize| {
-            (index < sources.len()).then(|| SourceRef {
-                sources: Arc::clone(sources),
-                index,
-            })
+            (index < sources.len()).then(|| SourceRef { sources: Arc::clone(sources), index })
         };
         let shown = self.span().source;
         self.source = named(shown);
         let others = self.labels.iter().filter(|l| l.span.source != shown);
         self.related = others
             .filter_map(|label| {
-                Some(RelatedLabel {
-                    source: named(label.span.source)?,
-                    label: label.clone(),
-                })
+                Some(RelatedLabel { source: named(label.span.source)?, label: label.clone() })
             })
             .collect();
         self
@@ -199,9 +183,7 @@ impl miette::Diagnostic for Diagnostic {
     }
 
     fn help<'a>(&'a self) -> Option<Box<dyn fmt::Display + 'a>> {
-        self.help
-            .as_ref()
-            .map(|h| Box::new(h) as Box<dyn fmt::Display + 'a>)
+        self.help.as_ref().map(|h| Box::new(h) as Box<dyn fmt::Display + 'a>)
     }
 
     fn source_code(&self) -> Option<&dyn SourceCode> {
@@ -289,10 +271,7 @@ pub fn attach_sources(
         let message = format!("and {hidden} more problems from here on");
         problems.push(Diagnostic::new(next.code, message, next.span()).label("not shown"));
     }
-    problems
-        .into_iter()
-        .map(|d| d.with_sources(&sources))
-        .collect()
+    problems.into_iter().map(|d| d.with_sources(&sources)).collect()
 }
 
 /// Makes text safe for a terminal: replaces control and invisible characters with question marks.

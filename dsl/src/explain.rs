@@ -16,15 +16,7 @@ use crate::check::{BUILTIN_NAMES, SNAPSHOT_FIELDS, builtin_fields, signature, us
 use crate::codes::{CODES, CodeEntry, Severity};
 use crate::span::Node;
 
-const LISTS: [&str; 7] = [
-    "verbs",
-    "guards",
-    "overrides",
-    "functions",
-    "types",
-    "codes",
-    "ansible",
-];
+const LISTS: [&str; 7] = ["verbs", "guards", "overrides", "functions", "types", "codes", "ansible"];
 
 /// Explains any word of the language, a diagnostic code, or a word of Ansible.
 /// `verbs`, `guards`, `functions`, `types` and `codes` list them. None if the word is unknown.
@@ -40,12 +32,7 @@ pub fn explain(word: &str) -> Option<String> {
             .filter(|e| e.name == word || e.override_name == Some(word))
             .map(explain_implied_guard),
     );
-    out.extend(
-        FUNCTIONS
-            .iter()
-            .filter(|e| e.name == word)
-            .map(explain_function),
-    );
+    out.extend(FUNCTIONS.iter().filter(|e| e.name == word).map(explain_function));
     out.extend(TYPES.iter().filter(|e| e.name == word).map(explain_type));
     out.extend(
         KEYWORDS
@@ -61,11 +48,7 @@ pub fn explain(word: &str) -> Option<String> {
     );
     out.extend(list_names(word));
     out.extend(explain_builtin(word));
-    if out.is_empty() {
-        explain_part(word)
-    } else {
-        Some(out.join("\n"))
-    }
+    if out.is_empty() { explain_part(word) } else { Some(out.join("\n")) }
 }
 
 /// The definition of a guard with the comments above it. None unless the file is valid and has it.
@@ -78,19 +61,14 @@ pub fn explain_own_guard(name: &str, file: &str, text: &str) -> Option<String> {
     shown.reverse();
     shown.extend(text.get(span.bytes())?.lines());
     let (number, _) = crate::diagnostic::line_column(text, span.start);
-    Some(format!(
-        "guard `{name}`, defined in {file}:{number}\n\n  {}\n",
-        shown.join("\n  ")
-    ))
+    Some(format!("guard `{name}`, defined in {file}:{number}\n\n  {}\n", shown.join("\n  ")))
 }
 
 /// Explains what a word is part of: `every` of `retry`, or `restarted` of `service`.
 fn explain_part(word: &str) -> Option<String> {
     let keywords = KEYWORDS.iter().filter(|e| e.words().any(|w| w == word));
     let verbs = VERBS.iter().filter(|e| e.words().any(|w| w == word));
-    let guards = GUARDS
-        .iter()
-        .filter(|e| e.arguments.iter().any(|a| a.ty.words().contains(&word)));
+    let guards = GUARDS.iter().filter(|e| e.arguments.iter().any(|a| a.ty.words().contains(&word)));
     let mut out: Vec<String> = keywords.map(explain_keyword).collect();
     out.extend(verbs.map(explain_verb).chain(guards.map(explain_guard)));
     out.extend(ansible::habit(word).map(|habit| format!("Ansible's `{word}`: {}\n", habit.help())));
@@ -98,9 +76,7 @@ fn explain_part(word: &str) -> Option<String> {
         out.push(explain_function(Function::SnapshotInspect.entry()));
     }
     if out.is_empty() {
-        let quoting = KEYWORDS
-            .iter()
-            .filter(|e| e.quoted_words().any(|w| w == word));
+        let quoting = KEYWORDS.iter().filter(|e| e.quoted_words().any(|w| w == word));
         out.extend(quoting.map(explain_keyword));
     }
     (!out.is_empty()).then(|| out.join("\n"))
@@ -174,18 +150,12 @@ fn word_list(words: impl IntoIterator<Item = impl AsRef<str>>) -> String {
             _ => lines.push(format!("  {word}")),
         }
     }
-    if lines.is_empty() {
-        String::new()
-    } else {
-        lines.join(",\n") + "\n"
-    }
+    if lines.is_empty() { String::new() } else { lines.join(",\n") + "\n" }
 }
 
 /// The closest word that [`explain`] knows.
 pub fn did_you_mean(word: &str) -> Option<&'static str> {
-    let codes = CODES
-        .iter()
-        .flat_map(|e| [e.name, e.name.rsplit("::").next().unwrap_or(e.name)]);
+    let codes = CODES.iter().flat_map(|e| [e.name, e.name.rsplit("::").next().unwrap_or(e.name)]);
     let known = VERBS
         .iter()
         .map(|e| e.name)
@@ -217,16 +187,11 @@ fn list_names(word: &str) -> Option<String> {
                 |e| [signature(e.name, e.arguments), e.doc.into()],
             ));
         }
-        "overrides" => OVERRIDES
-            .iter()
-            .map(|e| (e.name.to_owned(), e.advice))
-            .collect(),
+        "overrides" => OVERRIDES.iter().map(|e| (e.name.to_owned(), e.advice)).collect(),
         "types" => TYPES.iter().map(|e| (e.name.to_owned(), e.doc)).collect(),
         "codes" => CODES.iter().map(|e| (e.name.to_owned(), "")).collect(),
         "ansible" => {
-            let habits = HABITS
-                .iter()
-                .map(|h| format!("{}\n  {}\n", h.words.join(", "), h.help()));
+            let habits = HABITS.iter().map(|h| format!("{}\n  {}\n", h.words.join(", "), h.help()));
             return Some(habits.collect::<Vec<_>>().join("\n"));
         }
         _ => return None,
@@ -240,20 +205,11 @@ fn explain_override(OverrideEntry { name, advice, .. }: &OverrideEntry) -> Strin
 }
 
 fn explain_verb(entry: &VerbEntry) -> String {
-    let mut out = format!(
-        "verb `{}`\n\n  {}\n\n{}.\n",
-        entry.name,
-        usage(entry),
-        capitalize(entry.doc)
-    );
+    let mut out =
+        format!("verb `{}`\n\n  {}\n\n{}.\n", entry.name, usage(entry), capitalize(entry.doc));
     write_arguments(&mut out, entry.arguments);
     let effects: Vec<&str> = entry.effects.iter().map(|e| effect_text(*e)).collect();
-    let _ = write!(
-        out,
-        "\nEffect: {}.\nUndo: {}.\n",
-        effects.join("; "),
-        undo_text(entry)
-    );
+    let _ = write!(out, "\nEffect: {}.\nUndo: {}.\n", effects.join("; "), undo_text(entry));
     let _ = write!(out, "\nExample:\n  {}\n", entry.example);
     out
 }
@@ -331,11 +287,7 @@ fn explain_code(entry: &CodeEntry) -> String {
         Severity::Error => "error",
         Severity::Warning => "warning",
     };
-    format!(
-        "{severity} `{}`\n\n{}\n",
-        entry.name,
-        entry.full_explanation()
-    )
+    format!("{severity} `{}`\n\n{}\n", entry.name, entry.full_explanation())
 }
 
 fn write_arguments(out: &mut String, arguments: &[Argument]) {
@@ -356,19 +308,12 @@ fn write_arguments(out: &mut String, arguments: &[Argument]) {
 }
 
 fn accepted_values(ty: ArgumentType) -> String {
-    let words = |words: &[&str]| {
-        words
-            .iter()
-            .map(|w| format!("`{w}`"))
-            .collect::<Vec<_>>()
-            .join(" or ")
-    };
+    let words =
+        |words: &[&str]| words.iter().map(|w| format!("`{w}`")).collect::<Vec<_>>().join(" or ");
     match ty {
-        ArgumentType::Value(types) => types
-            .iter()
-            .map(|t| t.as_str())
-            .collect::<Vec<_>>()
-            .join(" or "),
+        ArgumentType::Value(types) => {
+            types.iter().map(|t| t.as_str()).collect::<Vec<_>>().join(" or ")
+        }
         ArgumentType::Word(list) => words(list),
         ArgumentType::Words(list) => format!("one of, or a list of, {}", words(list)),
         ArgumentType::WordOrText => "a word or quoted text".to_owned(),
@@ -402,18 +347,13 @@ fn effect_text(effect: VerbEffect) -> &'static str {
 }
 
 fn undo_text(entry: &VerbEntry) -> &'static str {
-    entry
-        .undo
-        .unwrap_or("not automatic; write `undo { ... }` if it can be undone")
+    entry.undo.unwrap_or("not automatic; write `undo { ... }` if it can be undone")
 }
 
 /// Text that starts with a backtick stays as it is.
 fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
-    chars
-        .next()
-        .map(|c| c.to_uppercase().chain(chars).collect())
-        .unwrap_or_default()
+    chars.next().map(|c| c.to_uppercase().chain(chars).collect()).unwrap_or_default()
 }
 
 /// The generated part of docs/reference/catalogue.md.
@@ -446,25 +386,15 @@ pub fn catalogue_markdown() -> String {
     }
     out.push_str("\n## Functions\n\n| function | returns | meaning |\n|---|---|---|\n");
     for entry in FUNCTIONS {
-        let empty = if entry.may_be_empty {
-            ", can be empty"
-        } else {
-            ""
-        };
+        let empty = if entry.may_be_empty { ", can be empty" } else { "" };
         let (usage, result) = (signature(entry.name, entry.arguments), result_type(entry));
-        let _ = writeln!(
-            out,
-            "| `{usage}` | {result}{empty} | {} |",
-            escape_cell(entry.doc)
-        );
+        let _ = writeln!(out, "| `{usage}` | {result}{empty} | {} |", escape_cell(entry.doc));
     }
     out.push_str(
         "\n## Guards that plans add\n\n| guard | holds when | override |\n|---|---|---|\n",
     );
     for entry in IMPLIED_GUARDS {
-        let name = entry
-            .override_name
-            .map_or("none".to_owned(), |name| format!("`{name}`"));
+        let name = entry.override_name.map_or("none".to_owned(), |name| format!("`{name}`"));
         let _ = writeln!(out, "| `{}` | {} | {name} |", entry.name, entry.doc);
     }
     out.push_str("\n## Overrides\n\n| override | its use and its risk |\n|---|---|\n");
@@ -473,11 +403,7 @@ pub fn catalogue_markdown() -> String {
     }
     out.push_str("\n## Diagnostics\n\n| code | meaning and fix |\n|---|---|\n");
     for entry in CODES {
-        let warning = if entry.severity == Severity::Warning {
-            " (warning)"
-        } else {
-            ""
-        };
+        let warning = if entry.severity == Severity::Warning { " (warning)" } else { "" };
         let _ = writeln!(
             out,
             "| `{}`{warning} | {} |",
@@ -494,12 +420,7 @@ fn write_verb_markdown(out: &mut String, entry: &VerbEntry) {
     if let Some(at) = usage.get(..97).and_then(|line| line.rfind(" [")) {
         usage.insert_str(at, "\n       ");
     }
-    let _ = write!(
-        out,
-        "\n### {}\n\n    {usage}\n\n{}.\n",
-        entry.name,
-        capitalize(entry.doc)
-    );
+    let _ = write!(out, "\n### {}\n\n    {usage}\n\n{}.\n", entry.name, capitalize(entry.doc));
     if !entry.arguments.is_empty() {
         out.push('\n');
     }

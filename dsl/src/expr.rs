@@ -82,9 +82,9 @@ impl Expr {
             Self::Binary(_, left, right) => vec![left, right],
             Self::BuiltIn(guard) => guard.arguments.values().collect(),
             // Its arguments only count where its condition has them.
-            Self::Named(guard) => std::iter::once(&guard.condition)
-                .chain(&guard.otherwise)
-                .collect(),
+            Self::Named(guard) => {
+                std::iter::once(&guard.condition).chain(&guard.otherwise).collect()
+            }
         }
     }
 

@@ -44,11 +44,7 @@ impl Job {
             _ => None,
         })?;
 
-        let mut job = Self {
-            file: file.to_owned(),
-            about: String::new(),
-            parameters: Vec::new(),
-        };
+        let mut job = Self { file: file.to_owned(), about: String::new(), parameters: Vec::new() };
         for line in &runbook.block.lines {
             match &line.value {
                 Item::About(text) => job.about = crate::parse::plain(text).unwrap_or_default(),
@@ -60,9 +56,7 @@ impl Job {
     }
 
     fn required(&self) -> impl Iterator<Item = &JobParameter> {
-        self.parameters
-            .iter()
-            .filter(|parameter| parameter.is_required)
+        self.parameters.iter().filter(|parameter| parameter.is_required)
     }
 
     /// The line that runs it from another runbook. `words` are what follows the job's name, as the
@@ -70,12 +64,7 @@ impl Job {
     pub fn run_line(&self, mut words: &[&str]) -> String {
         let mut parameters: Vec<_> = self.required().collect();
         if parameters.is_empty() && !words.is_empty() {
-            parameters.extend(
-                self.parameters
-                    .iter()
-                    .take(1)
-                    .filter(|first| first.is_object),
-            );
+            parameters.extend(self.parameters.iter().take(1).filter(|first| first.is_object));
         }
 
         let arguments = parameters.into_iter().map(|parameter| {
@@ -104,11 +93,7 @@ impl Job {
         let arguments = self
             .required()
             .map(|parameter| format!(" -e {}={}", parameter.name, parameter.name.to_uppercase()));
-        format!(
-            "runbook exec {} -i INV{}",
-            self.file,
-            arguments.collect::<String>()
-        )
+        format!("runbook exec {} -i INV{}", self.file, arguments.collect::<String>())
     }
 
     /// For `runbook explain`.
@@ -151,12 +136,7 @@ pub(crate) fn explain_line(
 ) -> Option<Diagnostic> {
     let span = problem.span();
     let word = source.text.get(span.bytes())?;
-    let rest = source
-        .text
-        .get(span.end..)?
-        .lines()
-        .next()
-        .unwrap_or_default();
+    let rest = source.text.get(span.end..)?.lines().next().unwrap_or_default();
     let place = match problem.code() {
         Code::UnknownStatement | Code::UnknownProcedure => "write",
         // In a step, `start` is about a service.
@@ -172,29 +152,19 @@ pub(crate) fn explain_line(
 
     let load = |name: &str| {
         let read = |file: String| {
-            let found = loader
-                .import(&format!("embedded:{file}"), &source.name)
-                .ok()?;
+            let found = loader.import(&format!("embedded:{file}"), &source.name).ok()?;
             Job::read(&file, &found.text)
         };
-        files_for(name)
-            .into_iter()
-            .filter_map(read)
-            .collect::<Vec<_>>()
+        files_for(name).into_iter().filter_map(read).collect::<Vec<_>>()
     };
     let arguments = rest.trim_matches([' ', '(', ')', '"', '}']);
-    let mut words: Vec<_> = arguments
-        .split([' ', ','])
-        .filter(|word| !word.is_empty())
-        .collect();
+    let mut words: Vec<_> = arguments.split([' ', ',']).filter(|word| !word.is_empty()).collect();
     if !arguments.chars().all(is_name_char) {
         words.clear();
     }
     // `scale up`
-    let mut jobs = words
-        .first()
-        .map(|second| load(&format!("{word}-{second}")))
-        .unwrap_or_default();
+    let mut jobs =
+        words.first().map(|second| load(&format!("{word}-{second}"))).unwrap_or_default();
     if jobs.is_empty() {
         jobs = load(word);
     } else {
@@ -202,10 +172,7 @@ pub(crate) fn explain_line(
     }
 
     let file = &jobs.first()?.file;
-    let lines: Vec<_> = jobs
-        .iter()
-        .map(|job| format!("`{}`", job.run_line(&words)))
-        .collect();
+    let lines: Vec<_> = jobs.iter().map(|job| format!("`{}`", job.run_line(&words))).collect();
     let mut help = format!(
         "{place} {}; `runbook exec {file} --help` lists the parameters",
         lines.join(" or ")

@@ -153,11 +153,7 @@ pub enum TestEvent {
         step: Span,
     },
     /// `key "NAME" = "TEXT" in "..."`: a client writes it. Without a step, after the run has stopped.
-    KeyChanges {
-        key: String,
-        value: String,
-        at: Option<EventTime>,
-    },
+    KeyChanges { key: String, value: String, at: Option<EventTime> },
     /// `runbook is killed after "..."`.
     RunbookKilled(EventTime),
     /// `operator resumes`.

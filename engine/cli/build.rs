@@ -24,9 +24,7 @@ fn commit_of_clone() -> Option<String> {
 
 fn main() {
     println!("cargo::rerun-if-env-changed=RUNBOOK_COMMIT");
-    let commit = std::env::var("RUNBOOK_COMMIT")
-        .ok()
-        .or_else(commit_of_clone);
+    let commit = std::env::var("RUNBOOK_COMMIT").ok().or_else(commit_of_clone);
     let commit = commit.unwrap_or_else(|| "unknown".to_owned());
     println!("cargo::rustc-env=COMMIT={commit:.7}");
 }

@@ -86,11 +86,7 @@ fn every_mentioned_command_is_valid() {
             let words = command.iter().map(String::as_str).chain(["--help"]);
             let output = sandbox.runbook(&words.collect::<Vec<_>>());
             if output.code != 0 {
-                wrong.push(format!(
-                    "{file}: runbook {}\n{}",
-                    command.join(" "),
-                    output.stderr
-                ));
+                wrong.push(format!("{file}: runbook {}\n{}", command.join(" "), output.stderr));
             }
         }
     }
@@ -125,10 +121,7 @@ fn every_mentioned_runbook_and_parameter_exists() {
             after_e = word == "-e";
         }
     }
-    assert!(
-        named > 100 && given > 20,
-        "{named} runbooks, {given} parameters"
-    );
+    assert!(named > 100 && given > 20, "{named} runbooks, {given} parameters");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
@@ -139,10 +132,8 @@ fn every_mentioned_option_exists() {
     let known = COMMANDS.iter().flat_map(|c| options(&help(&sandbox, c)));
     let explain = |topic| sandbox.runbook(&["explain", topic]).stdout;
     let hidden = explain("ansible-options") + &explain("fleet-options");
-    let hidden = hidden
-        .lines()
-        .filter(|line| line.starts_with('-'))
-        .flat_map(|line| line.split(", "));
+    let hidden =
+        hidden.lines().filter(|line| line.starts_with('-')).flat_map(|line| line.split(", "));
     let known = known.chain(hidden.map(|option| {
         let tried = ["exec", "plan"].map(|command| sandbox.runbook(&[command, option]).stderr);
         let is_known = |said: &String| !said.contains("unexpected argument");
@@ -213,15 +204,8 @@ fn only_the_printer_spells_out_a_command_for_a_cluster() {
 
 /// Whether a name is an example of a user's own runbook.
 fn is_example(name: &str) -> bool {
-    const EXAMPLES: [&str; 7] = [
-        "FILE",
-        "NAME",
-        "my-own",
-        "new",
-        "nothing",
-        "own",
-        "restart-nodes",
-    ];
+    const EXAMPLES: [&str; 7] =
+        ["FILE", "NAME", "my-own", "new", "nothing", "own", "restart-nodes"];
     let name = name.rsplit('/').next().unwrap_or(name);
     let in_manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples");
     let file = std::path::Path::new(in_manual).join(format!("{name}.etcdrb"));
@@ -231,9 +215,7 @@ fn is_example(name: &str) -> bool {
 /// The words of a text, without quotes and punctuation.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let is_separator = |c: char| c.is_whitespace() || "`'\"()[],;|".contains(c);
-    let words = text
-        .split(is_separator)
-        .map(|word| word.trim_end_matches(['.', ':']));
+    let words = text.split(is_separator).map(|word| word.trim_end_matches(['.', ':']));
     words.filter(|word| !word.is_empty())
 }
 
@@ -257,9 +239,7 @@ fn commands(text: &str) -> Vec<Vec<String>> {
     let continued = text.split("\\\n").map(str::trim_start);
     let text: String = continued.collect();
     let quoted = text.split('`').skip(1).step_by(2);
-    let lines = text
-        .lines()
-        .map(|line| line.trim().trim_start_matches("$ "));
+    let lines = text.lines().map(|line| line.trim().trim_start_matches("$ "));
     quoted.chain(lines).filter_map(command).collect()
 }
 
@@ -297,9 +277,7 @@ fn command(text: &str) -> Option<Vec<String>> {
 }
 
 /// Words that follow `runbook` in prose, and the placeholder for values.
-const PROSE: [&str; 9] = [
-    "can", "didn", "files", "is", "never", "sets", "writes", "wrote", "x",
-];
+const PROSE: [&str; 9] = ["can", "didn", "files", "is", "never", "sets", "writes", "wrote", "x"];
 
 /// Replaces the values of a format string by `x`. A value directly after a word stands for optional
 /// flags, so it's removed.
@@ -323,29 +301,21 @@ fn mentions(source: &str) -> impl Iterator<Item = String> {
     Subcommand::ALL.into_iter().flat_map(move |subcommand| {
         let call = format!("{}.with(\"", subcommand.name().to_uppercase());
         let calls: Vec<_> = source.split(&call).skip(1).collect();
-        calls
-            .into_iter()
-            .filter_map(move |rest| Some(subcommand.with(rest.split_once('"')?.0)))
+        calls.into_iter().filter_map(move |rest| Some(subcommand.with(rest.split_once('"')?.0)))
     })
 }
 
 /// All texts that users read.
 fn all_texts() -> Vec<Text> {
     let mut out = Vec::new();
-    for (file, source) in ["engine", "dsl/src"]
-        .iter()
-        .flat_map(|dir| files(dir, "rs"))
-    {
+    for (file, source) in ["engine", "dsl/src"].iter().flat_map(|dir| files(dir, "rs")) {
         if file.contains("/tests/")
             || file.ends_with("/tests.rs")
             || file.ends_with("/printed_commands.rs")
         {
             continue;
         }
-        out.extend(mentions(&source).map(|text| Text {
-            file: file.clone(),
-            text,
-        }));
+        out.extend(mentions(&source).map(|text| Text { file: file.clone(), text }));
         let tokens: TokenStream = source.parse().unwrap();
         literals(tokens, false, &mut |text| {
             let file = file.clone();
@@ -362,10 +332,9 @@ fn all_texts() -> Vec<Text> {
     });
     for (file, text) in documents.chain(more) {
         // Backticks are paired within a paragraph.
-        out.extend(text.split("\n\n").map(|text| Text {
-            file: file.clone(),
-            text: text.to_owned(),
-        }));
+        out.extend(
+            text.split("\n\n").map(|text| Text { file: file.clone(), text: text.to_owned() }),
+        );
     }
     out
 }

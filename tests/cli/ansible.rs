@@ -68,24 +68,12 @@ fn assert_hidden(output: &CommandOutput) {
 #[test]
 fn a_closed_vault_only_matters_if_it_could_have_what_is_needed() {
     let sandbox = repository("");
-    write(
-        &sandbox,
-        &[("group_vars/all/vault.yml", VAULT), ("wrong.txt", "wrong")],
-    );
+    write(&sandbox, &[("group_vars/all/vault.yml", VAULT), ("wrong.txt", "wrong")]);
     let unneeded = list_hosts(&sandbox, &[]);
-    unneeded.assert_stderr(
-        0,
-        &["group_vars/all/vault.yml: not used", "no vault password"],
-    );
+    unneeded.assert_stderr(0, &["group_vars/all/vault.yml: not used", "no vault password"]);
     assert_eq!(unneeded.stderr.lines().count(), 1);
 
-    write(
-        &sandbox,
-        &[(
-            "group_vars/all/vars.yml",
-            "ansible_user: '{{ vault_user }}'",
-        )],
-    );
+    write(&sandbox, &[("group_vars/all/vars.yml", "ansible_user: '{{ vault_user }}'")]);
     list_hosts(&sandbox, &[]).assert_stderr(
         10,
         &[
@@ -111,13 +99,7 @@ fn listings_and_errors_hide_secrets() {
     let sandbox = repository(
         "url: 'x://{{ vault_key }}'\ndb: {password: canary}\nlink: '{{ db.password }}'\nplain: 1",
     );
-    write(
-        &sandbox,
-        &[
-            ("group_vars/all/vault.yml", VAULT),
-            ("group_vars/etcd.yml", INLINE),
-        ],
-    );
+    write(&sandbox, &[("group_vars/all/vault.yml", VAULT), ("group_vars/etcd.yml", INLINE)]);
     for command in [&["vars", "node1"][..], &["inventory", "list"]] {
         let output = sandbox.runbook(&[command, &WITH_PASSWORD].concat());
         assert!(output.stdout.contains("plain"), "{}", output.stderr);
@@ -129,13 +111,7 @@ fn listings_and_errors_hide_secrets() {
     );
     bad_port.assert_stderr(10, &["`ansible_port` must be a whole number"]);
     assert_hidden(&bad_port);
-    write(
-        &sandbox,
-        &[(
-            "group_vars/etcd.yml",
-            include_str!("../fixtures/vaults/broken.yml"),
-        )],
-    );
+    write(&sandbox, &[("group_vars/etcd.yml", include_str!("../fixtures/vaults/broken.yml"))]);
     let broken = list_hosts(&sandbox, &WITH_PASSWORD);
     broken.assert_stderr(10, &["group_vars/etcd.yml:", "ansible-vault edit"]);
     assert_hidden(&broken);
@@ -149,9 +125,7 @@ fn values_from_a_vault_reach_hosts_but_no_plan_or_journal() {
         .assert_stderr(10, &["`key` comes from a vault", "the type `secret`"]);
     let fixture = writing("secret", variables);
     assert_hidden(&fixture.own("plan", &[&WITH_PASSWORD[..], &["-o", "a.plan"]].concat()));
-    let run = fixture
-        .sandbox
-        .runbook(&[&["exec", "a.plan", "-vvv"][..], &WITH_PASSWORD].concat());
+    let run = fixture.sandbox.runbook(&[&["exec", "a.plan", "-vvv"][..], &WITH_PASSWORD].concat());
     run.assert_stderr(0, &[]);
     assert_hidden(&run);
     assert_eq!(fixture.text_of("h1.key"), "canary-key");
@@ -166,10 +140,7 @@ fn values_from_a_vault_reach_hosts_but_no_plan_or_journal() {
 #[test]
 fn sudo_gets_a_decrypted_password_or_the_one_of_a_flag() {
     let fixture = writing("string", "key: a\nansible_become: true");
-    write(
-        &fixture.sandbox,
-        &[("host_vars/h1.yml", INLINE), ("sudo.txt", "canary-5d1\n")],
-    );
+    write(&fixture.sandbox, &[("host_vars/h1.yml", INLINE), ("sudo.txt", "canary-5d1\n")]);
     let path = install_fake_sudo(&fixture.sandbox);
     let run = |more: &[&str]| {
         let words = [&["exec", "own.etcdrb", "-i", "web.inv", "-vvv"], more].concat();
@@ -177,51 +148,26 @@ fn sudo_gets_a_decrypted_password_or_the_one_of_a_flag() {
     };
     run(&WITH_PASSWORD).assert_stderr(0, &["h1: sudo to root, with a password"]);
     run(&[]).assert_stderr(0, &["h1: sudo -n to root"]);
-    write(
-        &fixture.sandbox,
-        &[("host_vars/h1.yml", "ansible_become_password: wrong")],
-    );
+    write(&fixture.sandbox, &[("host_vars/h1.yml", "ansible_become_password: wrong")]);
     run(&["--become-password-file", "sudo.txt"])
         .assert_stderr(0, &["h1: sudo to root, with a password"]);
 }
 
 #[test]
 fn templates_that_cannot_be_evaluated_name_their_place_and_a_fix() {
-    let doubling: String = (1..30)
-        .map(|n| format!("a{n}: '{{{{ a{0} }}}}{{{{ a{0} }}}}'\n", n - 1))
-        .collect();
+    let doubling: String =
+        (1..30).map(|n| format!("a{n}: '{{{{ a{0} }}}}{{{{ a{0} }}}}'\n", n - 1)).collect();
     let cases = [
         ("ansible_user: '{{ ansible_user }}'", "it refers to itself"),
-        (
-            "ansible_user: '{{ a }}'\na: ['{{ ansible_user }}']",
-            "refers to itself, through `a.0`",
-        ),
-        (
-            "ansible_user: '{{ admn }}'\nadmin: x",
-            "did you mean `admin`?",
-        ),
-        (
-            "ansible_user: '{{ 1 if admn == 2 else 3 }}'",
-            "`admn`, which is undefined",
-        ),
+        ("ansible_user: '{{ a }}'\na: ['{{ ansible_user }}']", "refers to itself, through `a.0`"),
+        ("ansible_user: '{{ admn }}'\nadmin: x", "did you mean `admin`?"),
+        ("ansible_user: '{{ 1 if admn == 2 else 3 }}'", "`admn`, which is undefined"),
         ("ansible_user: 'a{{ 1 | ipaddr }}'", "ipaddr is unknown"),
-        (
-            "ansible_user: \"{{ lookup('pipe', 'id') }}\"",
-            "lookup pipe is unknown",
-        ),
-        (
-            "ansible_user: \"{{ lookup('file', 'none') }}\"",
-            "`none` can't be read",
-        ),
+        ("ansible_user: \"{{ lookup('pipe', 'id') }}\"", "lookup pipe is unknown"),
+        ("ansible_user: \"{{ lookup('file', 'none') }}\"", "`none` can't be read"),
         ("ansible_user: '{{ a'", "correct the template"),
-        (
-            "ansible_user: '{{ ansible_hostname }}'",
-            "needs the facts of `node1`",
-        ),
-        (
-            &format!("ansible_user: '{{{{ a29 }}}}'\na0: abc\n{doubling}"),
-            "larger than 4 MiB",
-        ),
+        ("ansible_user: '{{ ansible_hostname }}'", "needs the facts of `node1`"),
+        (&format!("ansible_user: '{{{{ a29 }}}}'\na0: abc\n{doubling}"), "larger than 4 MiB"),
     ];
     for (variables, message) in cases {
         list_hosts(&repository(variables), &[])
@@ -237,20 +183,10 @@ fn only_the_users_own_files_are_templates() {
     let script = r#"{"etcd": {"hosts": ["node1"], "vars": {"tag": "{{ 5 }}"}}}"#;
     write(
         &sandbox,
-        &[(
-            "inventory/cloud",
-            &format!("#!/bin/sh\n[ $1 != --list ] || echo '{script}'"),
-        )],
+        &[("inventory/cloud", &format!("#!/bin/sh\n[ $1 != --list ] || echo '{script}'"))],
     );
-    let shown = sandbox
-        .runbook_with(&[("C", "{{ 3 }}")], &["vars", "node1"])
-        .stdout;
-    for line in [
-        r#"b = "{{ 1 }}""#,
-        r#"c = "{{ 3 }}""#,
-        r#"d = ["{{ 4 }}"]"#,
-        r#"e = "{{ 5 }}""#,
-    ] {
+    let shown = sandbox.runbook_with(&[("C", "{{ 3 }}")], &["vars", "node1"]).stdout;
+    for line in [r#"b = "{{ 1 }}""#, r#"c = "{{ 3 }}""#, r#"d = ["{{ 4 }}"]"#, r#"e = "{{ 5 }}""#] {
         assert!(shown.contains(line), "{line} isn't in {shown}");
     }
 }
@@ -284,34 +220,20 @@ fn settings_are_sources_and_what_is_not_used_is_named() {
         "ansible_become = \"yes\"  $ANSIBLE_BECOME",
         "ansible_port = 22  group_vars",
     ] {
-        assert!(
-            shown.stdout.contains(line),
-            "{line} isn't in {}",
-            shown.stdout
-        );
+        assert!(shown.stdout.contains(line), "{line} isn't in {}", shown.stdout);
     }
-    let local = sandbox.runbook_with(
-        &[("RUNBOOK_INVENTORY", "local.inv")],
-        &["inventory", "hosts"],
-    );
+    let local =
+        sandbox.runbook_with(&[("RUNBOOK_INVENTORY", "local.inv")], &["inventory", "hosts"]);
     assert_eq!(local.stdout, "etcd1\netcd2\netcd3\n");
     list_hosts(&sandbox, &["-u", "ann", "-e", "ansible_user=bob"])
         .assert_stderr(0, &["`ansible_user` isn't used, because -u overrides it"]);
 
     fs::set_permissions(sandbox.path(), fs::Permissions::from_mode(0o777)).unwrap();
-    list_hosts(&sandbox, &[]).assert_stderr(
-        64,
-        &["ansible.cfg: ignored: everyone can write to this directory"],
-    );
-    write(
-        &sandbox,
-        &[("ansible.cfg", "[defaults]\na = 1\nremote_user\n")],
-    );
+    list_hosts(&sandbox, &[])
+        .assert_stderr(64, &["ansible.cfg: ignored: everyone can write to this directory"]);
+    write(&sandbox, &[("ansible.cfg", "[defaults]\na = 1\nremote_user\n")]);
     let broken = sandbox.runbook_with(&[("ANSIBLE_CONFIG", ".")], &["inventory", "hosts"]);
-    broken.assert_stderr(
-        10,
-        &["ansible.cfg:3:1", "neither `[section]` nor `name = value`"],
-    );
+    broken.assert_stderr(10, &["ansible.cfg:3:1", "neither `[section]` nor `name = value`"]);
 }
 
 #[test]
@@ -332,21 +254,14 @@ fn extra_vars_set_parameters_and_inventory_variables() {
     fixture
         .own("plan", &["-e", "key=a ansible_usr=b"])
         .assert_stderr(10, &["did you mean `ansible_user`?"]);
-    fixture
-        .own("plan", &["-e", "kye=a"])
-        .assert_stderr(10, &["did you mean `key`?"]);
+    fixture.own("plan", &["-e", "kye=a"]).assert_stderr(10, &["did you mean `key`?"]);
     let sandbox = repository("");
     sandbox
         .runbook(&["status", "-e", "etcd_dta_dir=/a"])
         .assert_stderr(10, &["did you mean `etcd_data_dir`?"]);
     let plan = fixture.own(
         "plan",
-        &[
-            "-e",
-            r#"{"key": "a", "ansible_password": "canary"}"#,
-            "--format",
-            "markdown",
-        ],
+        &["-e", r#"{"key": "a", "ansible_password": "canary"}"#, "--format", "markdown"],
     );
     assert!(plan.stdout.contains("ansible_password"), "{}", plan.stderr);
     assert_hidden(&plan);
@@ -375,10 +290,7 @@ fn a_run_is_resumed_with_its_settings_from_any_directory() {
         .runbook_in("elsewhere", &[&["resume", "last"], &options[..]].concat())
         .assert_stderr(0, &[]);
     assert!(
-        sandbox
-            .tree()
-            .values()
-            .all(|content| !String::from_utf8_lossy(content).contains("canary"))
+        sandbox.tree().values().all(|content| !String::from_utf8_lossy(content).contains("canary"))
     );
 }
 
@@ -388,14 +300,8 @@ fn a_saved_plan_keeps_its_variables() {
     fixture
         .own("plan", &["-e", "stage=blue", "-o", "a.plan"])
         .assert_stderr(0, &["variables: stage=\"blue\""]);
-    fixture
-        .sandbox
-        .runbook(&["exec", "a.plan", "-e", "stage=green"])
-        .assert_stderr(8, &["stale"]);
-    fixture
-        .sandbox
-        .runbook(&["exec", "a.plan"])
-        .assert_stderr(0, &[]);
+    fixture.sandbox.runbook(&["exec", "a.plan", "-e", "stage=green"]).assert_stderr(8, &["stale"]);
+    fixture.sandbox.runbook(&["exec", "a.plan"]).assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("h1.key"), "blue");
 }
 
@@ -430,10 +336,7 @@ fn without_ansible_plugins_are_named_and_its_saved_output_is_read() {
     run(&["inventory", "hosts", "-i", "inventory/zz.yml"])
         .assert_stderr(10, &["install ansible-core"]);
     let shown = run(&["vars", "n", "-i", "saved.json"]).stdout;
-    assert!(
-        shown.contains("a = \"{{ 1 }}\"") && shown.contains("b = 2"),
-        "{shown}"
-    );
+    assert!(shown.contains("a = \"{{ 1 }}\"") && shown.contains("b = 2"), "{shown}");
 }
 
 /// Returns the directory with Ansible's commands.
@@ -468,10 +371,7 @@ fn asks_ansible_about_plugins() {
         shown.stderr
     );
     assert_hidden(&shown);
-    write(
-        &sandbox,
-        &[("inventory/zz.yml", "plugin: no.such.plugin\n")],
-    );
+    write(&sandbox, &[("inventory/zz.yml", "plugin: no.such.plugin\n")]);
     run(&["inventory", "hosts"]).assert_stderr(10, &["ansible-inventory --list", "failed"]);
 }
 
@@ -480,19 +380,10 @@ fn familiar_options_work_or_say_what_to_use() {
     let sandbox = repository("");
     list_hosts(
         &sandbox,
-        &[
-            "--key-file",
-            "id",
-            "--become-method",
-            "sudo",
-            "--ssh-extra-args",
-            "-4",
-        ],
+        &["--key-file", "id", "--become-method", "sudo", "--ssh-extra-args", "-4"],
     )
     .assert_stderr(0, &[]);
-    sandbox
-        .runbook(&["exec", "restore", "--syntax-check"])
-        .assert_stderr(0, &["restore"]);
+    sandbox.runbook(&["exec", "restore", "--syntax-check"]).assert_stderr(0, &["restore"]);
     list_hosts(&sandbox, &["--tags", "etcd"]).assert_stderr(64, &["runbooks have no tags"]);
     list_hosts(&sandbox, &["--start-at-task=a"]).assert_stderr(64, &["--start-at-step"]);
 }
@@ -504,13 +395,8 @@ fn a_closed_pipe_ends_neither_a_run_nor_an_error() {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
         let mut command =
-            fixture
-                .sandbox
-                .command(".", &[], &["exec", "own.etcdrb", "-i", "web.inv", more]);
-        command
-            .stdin(Stdio::null())
-            .stdout(writer.try_clone().unwrap())
-            .stderr(writer);
+            fixture.sandbox.command(".", &[], &["exec", "own.etcdrb", "-i", "web.inv", more]);
+        command.stdin(Stdio::null()).stdout(writer.try_clone().unwrap()).stderr(writer);
         assert_eq!(command.status().unwrap().code(), Some(code));
     }
     assert_eq!(fixture.text_of("h1.key"), "a");

@@ -9,10 +9,8 @@ use crate::support::Sandbox;
 fn sandbox(script: &str) -> Sandbox {
     let sandbox = Sandbox::new();
     sandbox.write_snapshot("a.db");
-    let other = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../tests/fixtures/snapshots/3.5.16/deleted.db.gz"
-    );
+    let other =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/snapshots/3.5.16/deleted.db.gz");
     let prelude = r#"gzip -dc "$0" >b.db; echo hello >notes
         pack() { python3 -c "import sys, $1; sys.stdout.buffer.write($1.compress(sys.stdin.buffer.read()))"; }
         zip() { python3 -m zipfile -c "$@"; }"#;
@@ -27,21 +25,12 @@ fn sandbox(script: &str) -> Sandbox {
 
 fn assert_finds(sandbox: &Sandbox, path: &str, file: &str) {
     let sha256 = runbook_model::facts::sha256(&std::fs::read(sandbox.path().join(file)).unwrap());
-    let verify = [
-        "snapshot",
-        "verify",
-        path,
-        "--sha256",
-        &sha256,
-        "--allow-missing-hash",
-    ];
+    let verify = ["snapshot", "verify", path, "--sha256", &sha256, "--allow-missing-hash"];
     sandbox.runbook(&verify).assert_stderr(0, &[]);
 }
 
 fn assert_refuses(sandbox: &Sandbox, path: &str, words: &[&str]) {
-    sandbox
-        .runbook(&["snapshot", "verify", path])
-        .assert_stderr(10, words);
+    sandbox.runbook(&["snapshot", "verify", path]).assert_stderr(10, words);
 }
 
 #[test]
@@ -75,12 +64,8 @@ fn finds_the_only_snapshot_whatever_holds_it() {
         assert_finds(&sandbox, path, "data/member/snap/db");
         assert_refuses(&sandbox, path, &["SHA-256"]);
     }
-    sandbox
-        .runbook(&["keys", "list", "--from", "tgz"])
-        .assert_stderr(0, &[]);
-    sandbox
-        .runbook(&["capacity", "--snapshot", "tgz"])
-        .assert_stderr(0, &[]);
+    sandbox.runbook(&["keys", "list", "--from", "tgz"]).assert_stderr(0, &[]);
+    sandbox.runbook(&["capacity", "--snapshot", "tgz"]).assert_stderr(0, &[]);
 }
 
 #[test]
@@ -89,12 +74,9 @@ fn lists_several_snapshots_with_the_paths_that_choose_them() {
         "touch -t 202601020304 a.db; mkdir dir; cp -p a.db b.db dir; zip zip a.db b.db; tar -czf tgz dir
         cp a.db x; tar -cf twice x; cp b.db x; tar -rf twice x",
     );
-    for (path, inside) in [
-        ("dir", "dir"),
-        ("zip", "zip"),
-        ("tgz", "tgz/dir"),
-        ("tgz/dir", "tgz/dir"),
-    ] {
+    for (path, inside) in
+        [("dir", "dir"), ("zip", "zip"), ("tgz", "tgz/dir"), ("tgz/dir", "tgz/dir")]
+    {
         let (a, b) = (format!("{inside}/a.db"), format!("{inside}/b.db"));
         assert_refuses(&sandbox, path, &[&a, &b, "revision", "2026-01-02", "03:04"]);
         assert_finds(&sandbox, &a, "a.db");
@@ -217,14 +199,6 @@ fn restores_a_snapshot_that_is_on_a_host() {
     assert!(read.stdout.contains("tuesday"), "{}", read.stderr);
     let variables =
         format!(r#"{{"snapshot": "{tuesday}", "prefix": "day", "changed": "overwrite"}}"#);
-    cluster.succeeds(&[
-        "exec",
-        "restore-keys",
-        "-i",
-        "1.inv",
-        "--yes",
-        "-e",
-        &variables,
-    ]);
+    cluster.succeeds(&["exec", "restore-keys", "-i", "1.inv", "--yes", "-e", &variables]);
     assert_eq!(cluster.etcdctl(&["get", "day"]), "day\ntuesday\n");
 }

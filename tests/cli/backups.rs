@@ -38,10 +38,7 @@ fn value(cluster: &LocalCluster, key: &str) -> String {
 fn metric(cluster: &LocalCluster, name: &str) -> Option<i64> {
     let metrics = cluster.succeeds(&["status", "-i", "3.inv", "--format", "prometheus"]);
     let start = format!("runbook_etcd_{name}{{");
-    let line = metrics
-        .stdout
-        .lines()
-        .find(|line| line.starts_with(&start))?;
+    let line = metrics.stdout.lines().find(|line| line.starts_with(&start))?;
     line.rsplit_once(' ')?.1.parse().ok()
 }
 
@@ -50,16 +47,12 @@ pub fn ids(cluster: &LocalCluster) -> Vec<String> {
     let listed = cluster.succeeds(&["backups", "-i", "3.inv", "--format", "json"]);
     let listed: serde_json::Value = serde_json::from_str(&listed.stdout).unwrap();
     let backups = listed["backups"].as_array().unwrap().iter();
-    backups
-        .map(|b| b["id"].as_str().unwrap().to_owned())
-        .collect()
+    backups.map(|b| b["id"].as_str().unwrap().to_owned()).collect()
 }
 
 /// The store's directories and files, with their content.
 fn stored(cluster: &LocalCluster) -> Vec<(String, Vec<u8>)> {
-    let files = cluster
-        .sandbox
-        .tree_where(|path| path.contains("/backups/"));
+    let files = cluster.sandbox.tree_where(|path| path.contains("/backups/"));
     files.into_iter().collect()
 }
 
@@ -99,32 +92,17 @@ fn restores_the_latest_backup() {
     cluster.etcdctl(&["put", "key", "lost, too"]);
     lose_majority(&cluster);
 
-    let plan = cluster
-        .succeeds(&[&restore[..], &["-C", "-v"]].concat())
-        .stdout;
+    let plan = cluster.succeeds(&[&restore[..], &["-C", "-v"]].concat()).stdout;
     let plan = plan.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(
-        plan.contains(&format!("{}/snapshot.db.zst (default)", ids[0])),
-        "{plan}"
-    );
+    assert!(plan.contains(&format!("{}/snapshot.db.zst (default)", ids[0])), "{plan}");
     assert!(plan.contains(" old, with "), "{plan}");
     assert!(plan.contains("revisions are lost"), "{plan}");
 
     // A saved plan restores what was reviewed, not a later backup.
-    cluster.succeeds(&[
-        "plan",
-        "restore.etcdrb",
-        "-i",
-        "3.inv",
-        "-o",
-        "restore.plan",
-    ]);
+    cluster.succeeds(&["plan", "restore.etcdrb", "-i", "3.inv", "-o", "restore.plan"]);
     cluster.succeeds(&["exec", "backup.etcdrb", "-i", "3.inv"]);
     let quiet = cluster.succeeds(&["exec", "restore.plan", "--yes", "-q"]);
-    quiet.assert_stderr(
-        0,
-        &["using ", &ids[0], "to the backup of ", "revisions are lost"],
-    );
+    quiet.assert_stderr(0, &["using ", &ids[0], "to the backup of ", "revisions are lost"]);
     assert_eq!(value(&cluster, "key"), "second");
 
     lose_majority(&cluster);
@@ -153,13 +131,9 @@ fn keeps_backups_out_of_inventory_directories() {
     fs::create_dir(root.join("prod")).unwrap();
     let inventory = fs::read_to_string(root.join("3.inv")).unwrap();
     // Relative paths start at the directory.
-    let inventory = inventory
-        .replace("=e", "=../e")
-        .replace("=../etcd", "=etcd");
+    let inventory = inventory.replace("=e", "=../e").replace("=../etcd", "=etcd");
     let inventory = inventory.replace("pki_dir=pki", "pki_dir=../pki");
-    cluster
-        .sandbox
-        .write("prod/hosts.ini", inventory.as_bytes());
+    cluster.sandbox.write("prod/hosts.ini", inventory.as_bytes());
     for _ in 0..2 {
         cluster.succeeds(&["exec", "backup.etcdrb", "-i", "prod"]);
     }
@@ -167,13 +141,8 @@ fn keeps_backups_out_of_inventory_directories() {
 
     let inside = format!("{inventory}backup_store=backups\n");
     cluster.sandbox.write("prod/hosts.ini", inside.as_bytes());
-    let refused = cluster
-        .sandbox
-        .runbook(&["exec", "backup.etcdrb", "-i", "prod"]);
-    refused.assert_stderr(
-        10,
-        &["is read as an inventory", "choose a directory outside"],
-    );
+    let refused = cluster.sandbox.runbook(&["exec", "backup.etcdrb", "-i", "prod"]);
+    refused.assert_stderr(10, &["is read as an inventory", "choose a directory outside"]);
 }
 
 /// The commands in the guide, in its order.
@@ -186,9 +155,7 @@ fn commands_in_the_guide_work() {
     let guide = fs::read_to_string(guide).unwrap();
     let commands = guide.lines().filter_map(|line| {
         let command = line.strip_prefix("    runbook ")?.split('#').next()?;
-        let is_about_backups = ["backups", "snapshot"]
-            .iter()
-            .any(|w| command.starts_with(w));
+        let is_about_backups = ["backups", "snapshot"].iter().any(|w| command.starts_with(w));
         is_about_backups.then(|| command.replace("prod.inv", "3.inv"))
     });
     let commands: Vec<String> = commands.collect();
@@ -208,33 +175,22 @@ fn reports_damaged_backups() {
     cluster.etcdctl(&["put", "key", "second"]);
     cluster.succeeds(&backup);
     let ids = ids(&cluster);
-    let file = default_store(&cluster)
-        .join(&ids[0])
-        .join("snapshot.db.zst");
+    let file = default_store(&cluster).join(&ids[0]).join("snapshot.db.zst");
     let mut bytes = fs::read(&file).unwrap();
     bytes[100] ^= 1;
     fs::write(&file, bytes).unwrap();
     let before = stored(&cluster);
 
-    let verify = cluster
-        .sandbox
-        .runbook(&["backups", "verify", "--all", "-i", "3.inv"]);
+    let verify = cluster.sandbox.runbook(&["backups", "verify", "--all", "-i", "3.inv"]);
     assert_eq!(verify.code, 10, "{}", verify.stderr);
     assert!(verify.stdout.contains(&format!("{}: valid", ids[1])));
     assert!(verify.stdout.contains(&format!("{}: DAMAGED", ids[0])));
-    let latest = cluster
-        .sandbox
-        .runbook(&["backups", "verify", "-i", "3.inv"]);
+    let latest = cluster.sandbox.runbook(&["backups", "verify", "-i", "3.inv"]);
     assert_eq!((latest.code, latest.stdout), (10, verify.stdout));
     lose_majority(&cluster);
-    let plan = cluster
-        .succeeds(&["exec", "restore.etcdrb", "-i", "3.inv", "-C"])
-        .stdout;
+    let plan = cluster.succeeds(&["exec", "restore.etcdrb", "-i", "3.inv", "-C"]).stdout;
     assert!(plan.contains("a newer backup can't be used"), "{plan}");
-    assert!(
-        plan.contains(&format!("{}/snapshot.db.zst", ids[1])),
-        "{plan}"
-    );
+    assert!(plan.contains(&format!("{}/snapshot.db.zst", ids[1])), "{plan}");
     let by_name = format!("snapshot={}", ids[0]);
     cluster
         .sandbox
@@ -264,18 +220,13 @@ fn leaves_a_store_alone_that_cannot_be_used() {
         &["backups", "-i", "other.inv"],
     ] {
         let refused = cluster.sandbox.runbook(command);
-        refused.assert_stderr(
-            10,
-            &["has backups of another cluster", "set `backup_store`"],
-        );
+        refused.assert_stderr(10, &["has backups of another cluster", "set `backup_store`"]);
     }
 
     // A file system that isn't mounted.
     let missing = format!("{inventory}backup_store=mnt/backups\n");
     cluster.sandbox.write("missing.inv", missing.as_bytes());
-    let refused = cluster
-        .sandbox
-        .runbook(&["exec", "backup.etcdrb", "-i", "missing.inv"]);
+    let refused = cluster.sandbox.runbook(&["exec", "backup.etcdrb", "-i", "missing.inv"]);
     refused.assert_stderr(10, &["there is no backup store", "mnt/backups"]);
     assert!(!root.join("mnt").exists());
     assert_eq!(stored(&cluster), before);
@@ -286,9 +237,8 @@ fn leaves_a_store_alone_that_cannot_be_used() {
     }
     let full = backup_with_small_files(&cluster);
     full.assert_stderr(2, &["cannot write", "File too large"]);
-    let (note, others): (Vec<_>, Vec<_>) = stored(&cluster)
-        .into_iter()
-        .partition(|(path, _)| path.contains("/.failed-"));
+    let (note, others): (Vec<_>, Vec<_>) =
+        stored(&cluster).into_iter().partition(|(path, _)| path.contains("/.failed-"));
     assert!(!note.is_empty());
     assert_eq!(others, before);
     // The next scheduled one needs no one's help.
@@ -331,9 +281,7 @@ fn status_reports_old_failed_and_missing_backups() {
 
     // Refused before it has a journal.
     fs::remove_dir(&store).unwrap();
-    let refused = cluster
-        .sandbox
-        .runbook(&["exec", "backup.etcdrb", "-i", "3.inv"]);
+    let refused = cluster.sandbox.runbook(&["exec", "backup.etcdrb", "-i", "3.inv"]);
     refused.assert_stderr(10, &["there is no backup store"]);
     assert!(status().contains("the last attempt to take a backup failed"));
     assert_eq!(metric(&cluster, "backup_failed"), Some(1));
@@ -368,16 +316,12 @@ fn status_reports_the_failed_backup_of_another_user() {
     let run_as = |user: &str, words: &[&str]| {
         let state = cluster.sandbox.path().join(user);
         let environment = [("RUNBOOK_STATE_DIR", state.to_str().unwrap())];
-        cluster
-            .sandbox
-            .runbook_with(&environment, &[words, &["-i", "1.inv"]].concat())
+        cluster.sandbox.runbook_with(&environment, &[words, &["-i", "1.inv"]].concat())
     };
     let failed = || {
         ["first", "second", "third"].map(|user| {
             let metrics = run_as(user, &["status", "--format", "prometheus"]).stdout;
-            let line = metrics
-                .lines()
-                .find(|line| line.starts_with("runbook_etcd_backup_failed"));
+            let line = metrics.lines().find(|line| line.starts_with("runbook_etcd_backup_failed"));
             line.map(|line| line.ends_with(" 1"))
         })
     };
@@ -453,10 +397,7 @@ fn a_backup_that_finds_corruption_is_saved_and_fails() {
     let text = ends_with(0, &cluster, "exec maintain --yes -e reclaim=0B");
     assert!(text.contains("old revisions differ"), "{text}");
     let text = ends_with(2, &cluster, "exec backup --yes");
-    assert!(
-        text.contains("was saved, but") && text.contains(&good),
-        "{text}"
-    );
+    assert!(text.contains("was saved, but") && text.contains(&good), "{text}");
     assert!(text.contains("next: runbook status -i 1.inv"), "{text}");
     assert!(has_failed_backup(&cluster));
     let verified = ends_with(0, &cluster, "backups verify --all");
@@ -467,10 +408,7 @@ fn a_backup_that_finds_corruption_is_saved_and_fails() {
     let pruned = ends_with(0, &cluster, "backups prune");
     assert!(pruned.contains("stays until a restore"), "{pruned}");
     let status = status_text(&cluster, "table");
-    assert!(
-        status.contains(&format!("the last good backup is {good}")),
-        "{status}"
-    );
+    assert!(status.contains(&format!("the last good backup is {good}")), "{status}");
 
     let restore = format!(
         "exec restore --yes -e snapshot={good} --override restore-over-live --override discard-data --reason test"
@@ -492,10 +430,7 @@ fn a_backup_of_members_that_differ_is_saved_and_fails() {
         assert!(Instant::now() < deadline, "the member didn't return");
     }
     let text = ends_with(2, &cluster, "exec backup --yes");
-    assert!(
-        text.contains("was saved, but the members' data differs"),
-        "{text}"
-    );
+    assert!(text.contains("was saved, but the members' data differs"), "{text}");
     assert_eq!(ids(&cluster).len(), 1);
     assert!(has_failed_backup(&cluster));
 }

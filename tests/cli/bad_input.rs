@@ -29,11 +29,7 @@ fn reports_missing_unknown_and_invalid_parameters() {
         &["exec", "upgrade", "-i", "local.inv"],
         &["`version` has no value", "-e version=VERSION"],
     );
-    assert_refused(
-        &sandbox,
-        &restore,
-        &["there is no backup in", "-e snapshot=FILE"],
-    );
+    assert_refused(&sandbox, &restore, &["there is no backup in", "-e snapshot=FILE"]);
     let with = |e| [&restore[..], &["-e", e]].concat();
     assert_refused(
         &sandbox,
@@ -47,17 +43,9 @@ fn reports_missing_unknown_and_invalid_parameters() {
 #[test]
 fn reports_where_an_inventory_is_invalid() {
     let sandbox = Sandbox::new();
-    assert_refused(
-        &sandbox,
-        &["exec", "deploy", "-i", "absent.inv"],
-        &["absent.inv"],
-    );
+    assert_refused(&sandbox, &["exec", "deploy", "-i", "absent.inv"], &["absent.inv"]);
     sandbox.write("cycle.inv", b"[a:children]\nb\n[b:children]\na\n");
-    assert_refused(
-        &sandbox,
-        &["exec", "deploy", "-i", "cycle.inv"],
-        &["cycle.inv"],
-    );
+    assert_refused(&sandbox, &["exec", "deploy", "-i", "cycle.inv"], &["cycle.inv"]);
     sandbox.write("other.inv", b"[web]\nh1\n");
     assert_refused(&sandbox, &["exec", "deploy", "-i", "other.inv"], &["etcd"]);
     sandbox.write("port.inv", INVENTORY.replace("9179", "many").as_bytes());
@@ -76,13 +64,9 @@ fn reports_where_an_inventory_is_invalid() {
 
 #[test]
 fn never_runs_code_from_inventory_values() {
-    for value in [
-        "$(touch owned)",
-        "'; touch owned; '",
-        "`touch owned`",
-        "{{ 7*7 }}",
-        "a\u{1b}]0;x\u{7}b",
-    ] {
+    for value in
+        ["$(touch owned)", "'; touch owned; '", "`touch owned`", "{{ 7*7 }}", "a\u{1b}]0;x\u{7}b"]
+    {
         for variable in [
             "etcd_data_dir",
             "etcd_config",
@@ -96,20 +80,12 @@ fn never_runs_code_from_inventory_values() {
             let quoted = serde_json::to_string(value).unwrap();
             sandbox.write("bad.yml", format!("etcd:\n  hosts:\n    h1:\n      ansible_connection: local\n      {variable}: {quoted}\n").as_bytes());
             let output = sandbox.runbook(&["plan", "deploy", "-i", "bad.yml"]);
-            assert!(
-                !sandbox.path().join("owned").exists(),
-                "{variable}={value} ran"
-            );
+            assert!(!sandbox.path().join("owned").exists(), "{variable}={value} ran");
             assert!(
                 !output.stdout.contains('\u{1b}') && !output.stderr.contains('\u{1b}'),
                 "{variable}={value} reached the terminal"
             );
-            assert!(
-                [0, 3, 4, 10].contains(&output.code),
-                "{}: {}",
-                output.code,
-                output.stderr
-            );
+            assert!([0, 3, 4, 10].contains(&output.code), "{}: {}", output.code, output.stderr);
         }
     }
 }
@@ -134,42 +110,19 @@ fn refuses_a_bad_snapshot_before_contacting_hosts() {
         assert_eq!(output.code, 10, "{name}: {}", output.stderr);
         assert_refused(
             &sandbox,
-            &[
-                "exec",
-                "restore",
-                "-i",
-                "local.inv",
-                "-e",
-                "snapshot=bad.db",
-            ],
+            &["exec", "restore", "-i", "local.inv", "-e", "snapshot=bad.db"],
             &["isn't a valid snapshot", message, "no host was contacted"],
         );
     }
     assert_refused(
         &sandbox,
-        &[
-            "exec",
-            "restore",
-            "-i",
-            "local.inv",
-            "-e",
-            "snapshot=absent.db",
-        ],
+        &["exec", "restore", "-i", "local.inv", "-e", "snapshot=absent.db"],
         &["absent.db"],
     );
     let other = format!("sha256={}", "0".repeat(64));
     assert_refused(
         &sandbox,
-        &[
-            "exec",
-            "restore",
-            "-i",
-            "local.inv",
-            "-e",
-            "snapshot=good.db",
-            "-e",
-            &other,
-        ],
+        &["exec", "restore", "-i", "local.inv", "-e", "snapshot=good.db", "-e", &other],
         &["SHA-256"],
     );
 }
@@ -185,9 +138,7 @@ fn usage_errors_exit_with_64() {
     ] {
         assert_eq!(sandbox.runbook(words).code, 64, "{words:?}");
     }
-    sandbox
-        .runbook(&["exec", "deploy"])
-        .assert_stderr(64, &["no inventory given", "-i prod.inv"]);
+    sandbox.runbook(&["exec", "deploy"]).assert_stderr(64, &["no inventory given", "-i prod.inv"]);
     sandbox
         .runbook(&["exec", "deploy", "-i", "local.inv", "--override", "x"])
         .assert_stderr(64, &["--reason"]);
@@ -225,10 +176,7 @@ fn suggests_what_to_type_after_common_mistakes() {
     let sandbox = Sandbox::new();
     sandbox
         .runbook(&["deploy.etcdrb", "-i", "local.inv"])
-        .assert_stderr(
-            64,
-            &["`deploy.etcdrb` is a runbook", "runbook exec deploy.etcdrb"],
-        );
+        .assert_stderr(64, &["`deploy.etcdrb` is a runbook", "runbook exec deploy.etcdrb"]);
     sandbox
         .runbook(&["exce", "deploy", "-i", "local.inv"])
         .assert_stderr(64, &["a similar subcommand exists: 'exec'"]);
@@ -237,21 +185,16 @@ fn suggests_what_to_type_after_common_mistakes() {
         let messages = [path, "relative paths start at the current directory"];
         deploy(path).assert_stderr(10, &messages);
     }
-    deploy("etcd7").assert_stderr(
-        10,
-        &["to pass a list of hosts, end it with a comma: `-i etcd7,`"],
-    );
+    deploy("etcd7")
+        .assert_stderr(10, &["to pass a list of hosts, end it with a comma: `-i etcd7,`"]);
     deploy("lokal.inv").assert_stderr(10, &["did you mean `local.inv`"]);
-    sandbox.runbook(&["resume", "lst"]).assert_stderr(
-        10,
-        &["there is no run `lst` here", "no runs are stored here"],
-    );
+    sandbox
+        .runbook(&["resume", "lst"])
+        .assert_stderr(10, &["there is no run `lst` here", "no runs are stored here"]);
     sandbox
         .runbook(&["show", "last"])
         .assert_stderr(10, &["no runs are stored here", "RUNBOOK_STATE_DIR"]);
-    sandbox
-        .runbook(&["resume", "../x"])
-        .assert_stderr(10, &["`../x` is not a run id"]);
+    sandbox.runbook(&["resume", "../x"]).assert_stderr(10, &["`../x` is not a run id"]);
 }
 
 #[test]
@@ -268,10 +211,8 @@ fn problems_of_this_machine_are_not_blamed_on_hosts() {
 
 #[test]
 fn schedules_take_no_secrets() {
-    let runbook = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../tests/authoring/rotate-credentials.etcdrb"
-    );
+    let runbook =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/authoring/rotate-credentials.etcdrb");
     let schedule = ["schedule", "--on-calendar", "daily", "-C"];
     let exec = ["exec", runbook, "-e", "password=canary"];
     let output = Sandbox::new().runbook(&[schedule, exec].concat());

@@ -21,12 +21,9 @@ fn the_playbook_reports_changes_also_in_check_mode() {
     let fixture = Fixture::with_lines("playbook", lines);
     fs::write(fixture.sandbox.path().join("site.yml"), example(0)).unwrap();
     let playbook = format!("LC_ALL=C.UTF-8 {}/ansible-playbook", install_ansible());
-    for (flag, changed, exists) in [
-        ("--check", 1, false),
-        ("", 1, true),
-        ("", 0, true),
-        ("--check", 0, true),
-    ] {
+    for (flag, changed, exists) in
+        [("--check", 1, false), ("", 1, true), ("", 0, true), ("--check", 0, true)]
+    {
         let (code, output) = run(&fixture.sandbox, &format!("{playbook} site.yml {flag}"));
         assert_eq!(code, 0, "{output}");
         assert!(output.contains(&format!("changed={changed} ")), "{output}");

@@ -7,46 +7,26 @@ use crate::support::Sandbox;
 #[test]
 fn estimates_a_quota_from_counts() {
     let sandbox = Sandbox::new();
-    let output = sandbox.runbook(&[
-        "capacity", "--pods", "10000", "--writes", "pods=20", "--nodes", "300",
-    ]);
+    let output =
+        sandbox.runbook(&["capacity", "--pods", "10000", "--writes", "pods=20", "--nodes", "300"]);
     assert_eq!(output.code, 0, "{}", output.stderr);
-    for words in [
-        "pods",
-        "12000",
-        "etcd_quota_bytes=2147483648",
-        "medium (below 500 nodes): 4 cores, 16 GB",
-    ] {
-        assert!(
-            output.stdout.contains(words),
-            "`{words}`: {}",
-            output.stdout
-        );
+    for words in
+        ["pods", "12000", "etcd_quota_bytes=2147483648", "medium (below 500 nodes): 4 cores, 16 GB"]
+    {
+        assert!(output.stdout.contains(words), "`{words}`: {}", output.stdout);
     }
     // The printed line can be pasted into an inventory.
-    let line = output
-        .stdout
-        .lines()
-        .find(|l| l.starts_with("etcd_quota_bytes"))
-        .unwrap();
+    let line = output.stdout.lines().find(|l| l.starts_with("etcd_quota_bytes")).unwrap();
     let line = line.split_whitespace().next().unwrap();
-    sandbox.write(
-        "q.inv",
-        format!("[etcd]\nh1\n[etcd:vars]\n{line}\n").as_bytes(),
-    );
+    sandbox.write("q.inv", format!("[etcd]\nh1\n[etcd:vars]\n{line}\n").as_bytes());
     assert_eq!(sandbox.runbook(&["vars", "h1", "-i", "q.inv"]).code, 0);
 }
 
 #[test]
 fn refuses_more_data_than_any_quota_allows() {
     let sandbox = Sandbox::new();
-    let output = sandbox.runbook(&[
-        "capacity",
-        "--objects",
-        "crds=9000000:1000",
-        "--format",
-        "json",
-    ]);
+    let output =
+        sandbox.runbook(&["capacity", "--objects", "crds=9000000:1000", "--format", "json"]);
     assert_eq!(output.code, 3, "{}", output.stderr);
     let json: Value = serde_json::from_str(&output.stdout).unwrap();
     assert_eq!(json["estimate"]["quota"]["fits"], false);
@@ -84,49 +64,19 @@ fn refuses_bad_numbers() {
         (vec!["--pods", "0"], 10, "no objects were given"),
         (vec!["--pods", "many"], 64, "many"),
         (vec!["--pods", "-1"], 64, "-1"),
-        (
-            vec!["--pods", "18446744073709551615"],
-            10,
-            "more than etcd can store",
-        ),
-        (
-            vec!["--pods", "1", "--writes", "nodes=1"],
-            10,
-            "`--writes` names `nodes`",
-        ),
-        (
-            vec!["--pods", "1", "--writes", "pods=NaN"],
-            10,
-            "not a valid number of changes",
-        ),
-        (
-            vec!["--pods", "1", "--writes", "pods"],
-            64,
-            "--writes pods=20",
-        ),
-        (
-            vec!["--pods", "1", "--retention", "never"],
-            64,
-            "--retention never",
-        ),
+        (vec!["--pods", "18446744073709551615"], 10, "more than etcd can store"),
+        (vec!["--pods", "1", "--writes", "nodes=1"], 10, "`--writes` names `nodes`"),
+        (vec!["--pods", "1", "--writes", "pods=NaN"], 10, "not a valid number of changes"),
+        (vec!["--pods", "1", "--writes", "pods"], 64, "--writes pods=20"),
+        (vec!["--pods", "1", "--retention", "never"], 64, "--retention never"),
         (vec!["--objects", "a=1"], 64, "--objects a=1"),
-        (
-            vec!["--objects", "a=1:99999999"],
-            10,
-            "accept values of 99999999 bytes",
-        ),
-        (
-            vec!["--objects", "pods=1:1", "--pods", "1"],
-            10,
-            "given twice",
-        ),
+        (vec!["--objects", "a=1:99999999"], 10, "accept values of 99999999 bytes"),
+        (vec!["--objects", "pods=1:1", "--pods", "1"], 10, "given twice"),
         (vec!["--snapshot", "absent.db"], 10, "absent.db"),
         (vec!["--snapshot", "no.db"], 10, "it is text"),
         (vec!["--snapshot", "no.db", "--pods", "1"], 64, "--pods"),
     ] {
-        sandbox
-            .runbook(&[&["capacity"], &words[..]].concat())
-            .assert_stderr(code, &[message]);
+        sandbox.runbook(&[&["capacity"], &words[..]].concat()).assert_stderr(code, &[message]);
     }
 }
 
@@ -134,11 +84,8 @@ fn refuses_bad_numbers() {
 fn example_in_the_guide_is_up_to_date() {
     let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/maintain.md");
     let guide = std::fs::read_to_string(guide).unwrap();
-    let line = guide
-        .lines()
-        .map(str::trim)
-        .find(|l| l.starts_with("runbook capacity --pods"))
-        .unwrap();
+    let line =
+        guide.lines().map(str::trim).find(|l| l.starts_with("runbook capacity --pods")).unwrap();
     let words: Vec<&str> = line.split_whitespace().skip(1).collect();
     let output = Sandbox::new().runbook(&words);
     assert_eq!(output.code, 0, "{}", output.stderr);

@@ -60,9 +60,7 @@ fn round_trip(scheme: &str, environment: &[(&str, &str)], megabytes: usize) -> L
     assert_eq!(cluster.etcdctl(&["get", "key"]), "key\nold\n");
 
     cluster.write_inventory("missing.inv", &[1], &variables.replace("lab", "missing"));
-    let missing = cluster
-        .sandbox
-        .runbook_with(environment, &["backups", "-i", "missing.inv"]);
+    let missing = cluster.sandbox.runbook_with(environment, &["backups", "-i", "missing.inv"]);
     missing.assert_stderr(10, &["create the bucket"]);
     cluster
 }
@@ -86,10 +84,7 @@ fn azure_with_azurite() {
     wrong.assert_stderr(10, &["check the credentials (`AZURE_STORAGE_KEY`"]);
     assert!(!wrong.stderr.contains("d3Jvbmch"));
     let none = cluster.sandbox.runbook(&BACKUP);
-    none.assert_stderr(
-        10,
-        &["there are no credentials", "set `AZURE_STORAGE_ACCOUNT`"],
-    );
+    none.assert_stderr(10, &["there are no credentials", "set `AZURE_STORAGE_ACCOUNT`"]);
     server.wait().unwrap();
 }
 
@@ -114,16 +109,10 @@ fn google_with_a_public_bucket_of_an_s3_server() {
         .output()
         .unwrap();
     assert!(opened.status.success(), "{opened:?}");
-    let environment = [
-        ("GOOGLE_BASE_URL", url.as_str()),
-        ("GOOGLE_BEARER_TOKEN", "unused"),
-    ];
+    let environment = [("GOOGLE_BASE_URL", url.as_str()), ("GOOGLE_BEARER_TOKEN", "unused")];
     let cluster = round_trip("gs", &environment, 0);
 
-    let no_file = [
-        environment[0],
-        ("GOOGLE_APPLICATION_CREDENTIALS", "missing.json"),
-    ];
+    let no_file = [environment[0], ("GOOGLE_APPLICATION_CREDENTIALS", "missing.json")];
     let refused = cluster.sandbox.runbook_with(&no_file, &BACKUP);
     refused.assert_stderr(10, &["cannot load the credentials", "`GOOGLE_`"]);
     proxy.wait().unwrap();
@@ -131,9 +120,6 @@ fn google_with_a_public_bucket_of_an_s3_server() {
     let (mut proxy, url) = serve("node", &["-e", GOOGLE_PROXY, &port]);
     let without_conditions = [("GOOGLE_BASE_URL", url.as_str()), environment[1]];
     let refused = cluster.sandbox.runbook_with(&without_conditions, &BACKUP);
-    refused.assert_stderr(
-        2,
-        &["ignores conditional writes (`x-goog-if-generation-match`)"],
-    );
+    refused.assert_stderr(2, &["ignores conditional writes (`x-goog-if-generation-match`)"]);
     proxy.wait().unwrap();
 }

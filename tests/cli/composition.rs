@@ -30,9 +30,7 @@ fn each_runbook_keeps_its_own_names() {
         done when chosen(word == "skip")
         require chosen(word != "skip")
         step "Log" on web { shell "echo {name} {host.name} {tail} >> {dir}/log" leaves etcd }"#;
-    fixture
-        .sandbox
-        .write("inner.etcdrb", &runbook("inner", inner));
+    fixture.sandbox.write("inner.etcdrb", &runbook("inner", inner));
     fixture.own("exec", &["-e", "tail=y"]).assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("log"), "outer\nfixed h2 y\nouter-2 h2 y\n");
 }
@@ -50,9 +48,7 @@ fn a_called_runbook_checks_its_guards_after_the_earlier_steps() {
     let unprepared = fixture.own("exec", &["-e", "make=false"]);
     unprepared.assert_stderr(2, &["succeeds("]);
     assert!(!fixture.has_file("log"));
-    fixture
-        .own("exec", &["-e", "make=true"])
-        .assert_stderr(0, &[]);
+    fixture.own("exec", &["-e", "make=true"]).assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("log"), "inner\n");
 }
 
@@ -63,12 +59,7 @@ fn a_name_with_two_meanings_is_refused_with_both() {
     sandbox.write("own.etcdrb", &runbook("own", lines));
     sandbox.write("one.inv", b"[etcd]\netcd1 ansible_connection=local\n");
     let planned = sandbox.runbook(&["plan", "own.etcdrb", "-i", "one.inv", "-e", "to=/srv/etcd"]);
-    let meanings = [
-        "two meanings",
-        "backup.etcdrb:",
-        "move-data.etcdrb:",
-        "move_data_to",
-    ];
+    let meanings = ["two meanings", "backup.etcdrb:", "move-data.etcdrb:", "move_data_to"];
     planned.assert_stderr(10, &meanings);
 }
 
@@ -78,9 +69,7 @@ fn a_saved_plan_takes_both_of_its_backups() {
     let cluster = LocalCluster::new(1, 1);
     let lines = "run \"backup.etcdrb\"\nrun \"migrate.etcdrb\"\nrun \"backup.etcdrb\"";
     let put = r#"step "Migrate" on first(group(etcd)) { put-key "/app/schema" value "2" }"#;
-    cluster
-        .sandbox
-        .write("migrate.etcdrb", &runbook("migrate", put));
+    cluster.sandbox.write("migrate.etcdrb", &runbook("migrate", put));
     cluster.sandbox.write("own.etcdrb", &runbook("own", lines));
     cluster.succeeds(&["plan", "own.etcdrb", "-i", "1.inv", "--out", "own.plan"]);
     cluster.succeeds(&["exec", "own.plan", "--yes"]);
@@ -118,38 +107,20 @@ fn mistakes_are_found_with_their_lines() {
         ("run \"back.etcdrb\"", "runs itself, through `back.etcdrb`"),
         ("run \"nothing.etcdrb\"", "not found"),
         ("run \"lib/members.etcdrb\"", "is a library"),
-        (
-            "run \"restore.etcdrb\" with snapshoot = latest",
-            "did you mean `snapshot`",
-        ),
-        (
-            "run \"restore.etcdrb\" with patience = 5",
-            "expected duration",
-        ),
-        (
-            "outage \"x\" { run \"start.etcdrb\" }",
-            "a line of the runbook itself",
-        ),
-        (
-            "finally { step \"A\" on group(etcd) { service etcd running } }",
-            "can't have this line",
-        ),
+        ("run \"restore.etcdrb\" with snapshoot = latest", "did you mean `snapshot`"),
+        ("run \"restore.etcdrb\" with patience = 5", "expected duration"),
+        ("outage \"x\" { run \"start.etcdrb\" }", "a line of the runbook itself"),
+        ("finally { step \"A\" on group(etcd) { service etcd running } }", "can't have this line"),
         ("step \"A\" on here { reboot }", "only have `shell` lines"),
         (&format!("{uses}{gives}"), "into a later step"),
-        (
-            &format!("{gives}step \"B\" on id {{ directory \"/x\" }}"),
-            "only known during the run",
-        ),
+        (&format!("{gives}step \"B\" on id {{ directory \"/x\" }}"), "only known during the run"),
         (
             &format!(
                 "{gives}step \"B\" on group(a) when chosen(id == \"\") {{ directory \"/x\" }}"
             ),
             "only known during the run",
         ),
-        (
-            "for m in group(etcd) { step \"A\" on m { reboot } }",
-            "nothing protects quorum",
-        ),
+        ("for m in group(etcd) { step \"A\" on m { reboot } }", "nothing protects quorum"),
     ] {
         sandbox.write("own.etcdrb", &runbook("own", lines));
         sandbox
@@ -174,14 +145,10 @@ fn new_words_are_still_names() {
     );
     let procedures = ["finally", "run"]
         .map(|name| format!("procedure {name}(here: target) {{ ensure reachable(here) }}\n"));
-    fixture.sandbox.write(
-        "own.etcdrb",
-        (fixture.text_of("own.etcdrb") + &procedures.concat()).as_bytes(),
-    );
     fixture
         .sandbox
-        .runbook(&["fmt", "own.etcdrb"])
-        .assert_stderr(0, &[]);
+        .write("own.etcdrb", (fixture.text_of("own.etcdrb") + &procedures.concat()).as_bytes());
+    fixture.sandbox.runbook(&["fmt", "own.etcdrb"]).assert_stderr(0, &[]);
     fixture.own("exec", &[]).assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("log"), "abc h1\n");
 }
@@ -198,14 +165,8 @@ fn a_resumed_run_sets_up_again_after_its_cleanup() {
     fixture.own("exec", &[]).assert_stderr(2, &[]);
     assert_eq!(fixture.text_of("log"), "pause\nwork\nresume\n");
     fixture.sandbox.write("go", b"");
-    fixture
-        .sandbox
-        .runbook(&["resume", "last"])
-        .assert_stderr(0, &[]);
-    assert_eq!(
-        fixture.text_of("log"),
-        "pause\nwork\nresume\npause\nresume\n"
-    );
+    fixture.sandbox.runbook(&["resume", "last"]).assert_stderr(0, &[]);
+    assert_eq!(fixture.text_of("log"), "pause\nwork\nresume\npause\nresume\n");
 }
 
 #[test]
@@ -215,9 +176,7 @@ fn a_cleanup_that_fails_after_a_rollback_can_be_tried_again() {
         logs("clean", "here")
     );
     let fixture = Fixture::with_lines("again", &lines);
-    fixture
-        .own("exec", &[])
-        .assert_stderr(5, &["still has to clean up"]);
+    fixture.own("exec", &[]).assert_stderr(5, &["still has to clean up"]);
     fixture.sandbox.write("go", b"");
     let again = fixture.sandbox.runbook(&["rollback", "last"]);
     again.assert_stderr(5, &[]);
@@ -252,24 +211,14 @@ fn libraries_bring_their_own_templates() {
         let library = format!(
             "edition 1\nprocedure {name}(one: target, dir: path) {{ step \"Note\" on one {{ template \"note.j2\" to \"{{dir}}/{name}.txt\" }} }}\n"
         );
-        fixture
-            .sandbox
-            .write(&format!("{name}/{name}.etcdrb"), library.as_bytes());
-        fixture
-            .sandbox
-            .write(&format!("{name}/templates/note.j2"), name.as_bytes());
-        let own = format!(
-            "import \"{name}.etcdrb\"\n{}",
-            fixture.text_of("own.etcdrb")
-        );
+        fixture.sandbox.write(&format!("{name}/{name}.etcdrb"), library.as_bytes());
+        fixture.sandbox.write(&format!("{name}/templates/note.j2"), name.as_bytes());
+        let own = format!("import \"{name}.etcdrb\"\n{}", fixture.text_of("own.etcdrb"));
         fixture.sandbox.write("own.etcdrb", own.as_bytes());
     }
     fixture
         .sandbox
-        .runbook_with(
-            &[("RUNBOOK_PATH", "a:b")],
-            &["exec", "own.etcdrb", "-i", "web.inv"],
-        )
+        .runbook_with(&[("RUNBOOK_PATH", "a:b")], &["exec", "own.etcdrb", "-i", "web.inv"])
         .assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("a.txt") + &fixture.text_of("b.txt"), "ab");
 }
@@ -284,9 +233,7 @@ fn only_a_runbooks_opening_question_moves_to_the_start() {
          confirm \"Begin?\"\n{}confirm \"Is {{one}} good?\"",
         logs("{word}", "own")
     );
-    fixture
-        .sandbox
-        .write("inner.etcdrb", &runbook("inner", &inner));
+    fixture.sandbox.write("inner.etcdrb", &runbook("inner", &inner));
     let plan = fixture.own("plan", &["--format", "json"]).stdout;
     let plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
     let items = plan["items"].as_array().unwrap().iter();

@@ -25,9 +25,7 @@ fn a_verdict_masks_a_secret_in_a_value() {
            step "Log in" on first(web) { shell "true" leaves etcd with PASSWORD = password }"#,
     );
     fixture.sandbox.write("phase", b"token=hunter2-hunter2");
-    fixture
-        .sandbox
-        .write("vars.yml", b"password: hunter2-hunter2");
+    fixture.sandbox.write("vars.yml", b"password: hunter2-hunter2");
 
     let output = fixture.own("exec", &["-y", "-v", "-e", "@vars.yml"]);
 
@@ -35,11 +33,7 @@ fn a_verdict_masks_a_secret_in_a_value() {
     assert!(!(output.stdout + &output.stderr).contains("hunter2"));
     for (path, bytes) in fixture.sandbox.tree() {
         let has_secret = String::from_utf8_lossy(&bytes).contains("hunter2");
-        assert_eq!(
-            has_secret,
-            path.ends_with("phase") || path.ends_with("vars.yml"),
-            "{path}"
-        );
+        assert_eq!(has_secret, path.ends_with("phase") || path.ends_with("vars.yml"), "{path}");
     }
 }
 
@@ -80,31 +74,13 @@ fn sandbox_with_library(tests: &str) -> Sandbox {
 #[test]
 fn tests_set_the_values_that_guards_read() {
     for (lines, passes) in [
-        (
-            "expect done\nexpect no-freeze() and has-room(members)",
-            true,
-        ),
+        ("expect done\nexpect no-freeze() and has-room(members)", true),
         ("expect refused by no-freeze", false),
-        (
-            "given key \"/ops/freeze\" = \"on\"\nexpect refused by no-freeze",
-            true,
-        ),
-        (
-            "given key \"/ops/freeze\" = \"on\"\nexpect refused by has-room",
-            false,
-        ),
-        (
-            "given member.db_size = 1900MiB on etcd2\nexpect refused by has-room",
-            true,
-        ),
-        (
-            "given member.db_size = 1900MiB\ngiven member.quota = 8GiB\nexpect done",
-            true,
-        ),
-        (
-            "when key \"/ops/freeze\" = \"on\" in \"Restart\"\nexpect failed",
-            true,
-        ),
+        ("given key \"/ops/freeze\" = \"on\"\nexpect refused by no-freeze", true),
+        ("given key \"/ops/freeze\" = \"on\"\nexpect refused by has-room", false),
+        ("given member.db_size = 1900MiB on etcd2\nexpect refused by has-room", true),
+        ("given member.db_size = 1900MiB\ngiven member.quota = 8GiB\nexpect done", true),
+        ("when key \"/ops/freeze\" = \"on\" in \"Restart\"\nexpect failed", true),
     ] {
         let test = format!("test \"t\" {{\ngiven cluster of 3\n{lines}\n}}\n");
 
@@ -123,12 +99,6 @@ fn explain_and_help_know_an_imported_guard() {
     let explanation = sandbox.runbook(&["explain", "no-freeze"]).stdout;
     let help = sandbox.runbook(&["exec", "own.etcdrb", "--help"]).stdout;
 
-    assert!(
-        explanation.contains("Ask the release manager."),
-        "{explanation}"
-    );
-    assert!(
-        help.contains("during-freeze") && help.contains("no-freeze"),
-        "{help}"
-    );
+    assert!(explanation.contains("Ask the release manager."), "{explanation}");
+    assert!(help.contains("during-freeze") && help.contains("no-freeze"), "{help}");
 }

@@ -33,10 +33,7 @@ fn a_job_that_would_not_do_what_was_asked_is_refused() {
 fn a_closed_vault_that_may_ask_for_kubernetes_keys_is_refused() {
     let sandbox = Sandbox::new();
     sandbox.write("prod.inv", b"[etcd]\none ansible_connection=local\n");
-    sandbox.write(
-        "group_vars/etcd",
-        include_bytes!("../fixtures/vaults/other.yml"),
-    );
+    sandbox.write("group_vars/etcd", include_bytes!("../fixtures/vaults/other.yml"));
     // A host's variables take precedence, so the vault can't change any other protection.
     let others =
         "backup_recipients: ''\nbackup_signing_key: ''\nbackup_secrets: false\nbackup_store: b\n";

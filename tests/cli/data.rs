@@ -14,9 +14,7 @@ use crate::versions::fill;
 
 fn run(cluster: &LocalCluster, line: &str) -> CommandOutput {
     let line = format!("{line} -i {}.inv", cluster.ports.len());
-    cluster
-        .sandbox
-        .runbook(&line.split(' ').collect::<Vec<_>>())
+    cluster.sandbox.runbook(&line.split(' ').collect::<Vec<_>>())
 }
 
 /// Returns all that the command has printed, on one line.
@@ -47,10 +45,7 @@ pub fn count(cluster: &LocalCluster, prefix: &str) -> usize {
 }
 
 pub fn file(cluster: &LocalCluster, n: usize, name: &str) -> PathBuf {
-    cluster
-        .sandbox
-        .path()
-        .join(format!("e{n}/data/member/{name}"))
+    cluster.sandbox.path().join(format!("e{n}/data/member/{name}"))
 }
 
 /// The cluster keeps its id.
@@ -70,9 +65,7 @@ fn written_during_question() -> (LocalCluster, Terminal, String) {
     let cluster = deployed(1, "");
     ends_with(0, &cluster, "exec backup");
     cluster.kill(1);
-    let mut terminal = cluster
-        .sandbox
-        .on_terminal(&[], &["exec", "restore", "-i", "1.inv", "-q"]);
+    let mut terminal = cluster.sandbox.on_terminal(&[], &["exec", "restore", "-i", "1.inv", "-q"]);
     terminal.wait_for(" to continue");
     start(&cluster, 1);
     put(&cluster, "new", 3);
@@ -86,10 +79,7 @@ fn a_restore_is_not_resumed_over_a_cluster_that_has_healed() {
     let (cluster, terminal, _) = written_during_question();
     terminal.kill();
     let (pid, status) = (cluster.pid(1), run(&cluster, "status").stdout);
-    assert!(
-        status.contains("runbook rollback") && !status.contains("runbook resume"),
-        "{status}"
-    );
+    assert!(status.contains("runbook rollback") && !status.contains("runbook resume"), "{status}");
     assert!(ends_with(5, &cluster, "resume last --yes").contains("quorum-lost"));
     assert_eq!((cluster.pid(1), count(&cluster, "new")), (pid, 3));
 }
@@ -127,10 +117,7 @@ fn overrides_for_a_cluster_that_was_down_do_not_discard_its_new_writes() {
 /// Writes `restore.etcdrb` as a user's runbook that pauses on failure, with one more step.
 fn own_restore(cluster: &LocalCluster, before: &str, program: &str) {
     let shipped = cluster.succeeds(&["view", "restore"]).stdout;
-    let (before, root) = (
-        format!("step \"{before}\""),
-        cluster.sandbox.path().display(),
-    );
+    let (before, root) = (format!("step \"{before}\""), cluster.sandbox.path().display());
     let step = format!(
         "step \"Own\" on members rolling 1 {{\nshell \"cd {root}; {program}\"\n}}\n{before}"
     );
@@ -150,11 +137,7 @@ fn a_refusal_after_the_stop_starts_the_members_again() {
     cluster.kill(2);
     cluster.kill(3);
     fs::rename(file(&cluster, 2, ""), cluster.sandbox.path().join("member")).unwrap();
-    own_restore(
-        &cluster,
-        "Move old data away",
-        "test ! -e member || mv member e2/data",
-    );
+    own_restore(&cluster, "Move old data away", "test ! -e member || mv member e2/data");
     let pid = cluster.pid(1);
     let text = ends_with(5, &cluster, "exec own.etcdrb --yes -q");
     assert!(text.contains("`etcd2` is at revision 6"), "{text}");
@@ -171,11 +154,7 @@ fn repair_counts_the_data_that_a_failed_run_has_moved_away() {
     ends_with(0, &cluster, "exec backup");
     put(&cluster, "new", 3);
     own_restore(&cluster, "Restore", "false");
-    ends_with(
-        2,
-        &cluster,
-        "exec own.etcdrb --yes --override restore-over-live --reason test",
-    );
+    ends_with(2, &cluster, "exec own.etcdrb --yes --override restore-over-live --reason test");
     assert!(ends_with(3, &cluster, "repair --yes").contains("--override discard-data"));
     ends_with(5, &cluster, "rollback last --yes");
     put(&cluster, "later", 1);
@@ -189,11 +168,7 @@ fn the_undo_of_a_deploy_spares_the_keys_of_clients() {
     put(&cluster, "new", 1);
     assert!(ends_with(3, &cluster, "rollback last --yes").contains("--override discard-data"));
     assert_eq!(count(&cluster, "new"), 1);
-    ends_with(
-        5,
-        &cluster,
-        "rollback last --yes --override discard-data --reason test",
-    );
+    ends_with(5, &cluster, "rollback last --yes --override discard-data --reason test");
     assert_eq!(cluster.pid(1), None);
 }
 
@@ -207,10 +182,7 @@ fn a_locked_database_is_not_moved() {
     let database = fs::File::open(&path).unwrap();
     database.lock().unwrap();
     assert!(ends_with(3, &cluster, "exec restore --yes").contains("holds the lock"));
-    run(
-        &cluster,
-        "exec restore --yes --override restore-over-live --reason test",
-    );
+    run(&cluster, "exec restore --yes --override restore-over-live --reason test");
     assert!(fs::File::open(path).unwrap().try_lock().is_err());
 }
 
@@ -227,11 +199,7 @@ fn prune_keeps_the_last_backup_before_a_loss() {
     std::thread::sleep(std::time::Duration::from_secs(1));
     assert!(ends_with(2, &cluster, "exec backup").contains("was saved, but"));
     assert!(ends_with(0, &cluster, "backups prune").contains("2 kept, removed 0"));
-    let forced = ends_with(
-        0,
-        &cluster,
-        "backups prune --override discard-data --reason test",
-    );
+    let forced = ends_with(0, &cluster, "backups prune --override discard-data --reason test");
     assert!(forced.contains("1 kept, removed 1"), "{forced}");
 }
 
@@ -245,11 +213,7 @@ fn a_person_chooses_between_an_emptied_majority_and_the_old_data() {
         cluster.kill(3);
         start_empty(&cluster, &[1, 2]);
         put(&cluster, "new", 12);
-        for line in [
-            "repair --yes",
-            "exec replace -e member=etcd3 --yes",
-            "exec start",
-        ] {
+        for line in ["repair --yes", "exec replace -e member=etcd3 --yes", "exec start"] {
             assert!(ends_with(3, &cluster, line).contains("`etcd3` is at revision 6"));
         }
         let text = run(&cluster, "status")
@@ -269,16 +233,8 @@ fn a_person_chooses_between_an_emptied_majority_and_the_old_data() {
         assert_shown("docs/guides/troubleshoot.md", "choices", &choices);
         let status: Json =
             serde_json::from_str(&run(&cluster, "status --format json").stdout).unwrap();
-        let command = status["advice"]["choices"][choice]["exec_command"]
-            .as_str()
-            .unwrap();
-        cluster.succeeds(
-            &command
-                .split(' ')
-                .skip(1)
-                .chain(["--yes"])
-                .collect::<Vec<_>>(),
-        );
+        let command = status["advice"]["choices"][choice]["exec_command"].as_str().unwrap();
+        cluster.succeeds(&command.split(' ').skip(1).chain(["--yes"]).collect::<Vec<_>>());
         assert_eq!((count(&cluster, "old"), count(&cluster, "new")), (old, new));
         assert_eq!(cluster.voters().len(), 3);
     }
@@ -305,10 +261,8 @@ fn replays_the_log(version: &str) {
         put(&cluster, &format!("key{n}/late"), 9);
         cluster.etcdctl(&["del", &format!("key{n}/early0")]);
         cluster.kill(1);
-        let shell = Command::new("sh")
-            .args(["-c", damage])
-            .current_dir(file(&cluster, 1, "snap"))
-            .status();
+        let shell =
+            Command::new("sh").args(["-c", damage]).current_dir(file(&cluster, 1, "snap")).status();
         assert!(shell.unwrap().success());
         let text = ends_with(0, &cluster, "repair --yes -q");
         assert!(text.contains(base), "{text}");
@@ -325,7 +279,5 @@ fn replays_the_log_onto_any_database_of_its_history() {
 #[runbook_test::needs(server, etcd_3_4, full_run)]
 #[test]
 fn replays_the_logs_of_older_versions() {
-    ["3.4.23", "3.5.36", "3.6.17"]
-        .into_iter()
-        .for_each(replays_the_log);
+    ["3.4.23", "3.5.36", "3.6.17"].into_iter().for_each(replays_the_log);
 }

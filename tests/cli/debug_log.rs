@@ -16,10 +16,7 @@ fn only_the_owner_can_read_the_log() {
         let output = sandbox.runbook_with(&[("RUNBOOK_LOG", name)], &["check", "backup.etcdrb"]);
         output.assert_stderr(0, &[]);
 
-        let mode = fs::metadata(sandbox.path().join(name))
-            .unwrap()
-            .permissions()
-            .mode();
+        let mode = fs::metadata(sandbox.path().join(name)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "{name}");
     }
     let text = fs::read_to_string(old).unwrap();
@@ -53,11 +50,8 @@ fn the_log_explains_a_diagnosis_and_has_no_secret() {
     const IN_CONFIG: &str = "planted-token-in-a-file";
     let cluster = crate::local_cluster::LocalCluster::prepare(3, "");
     let path = |name: &str| cluster.sandbox.path().join(name);
-    let environment = [
-        ("RUNBOOK_LOG", "runbook.log"),
-        ("ETCDCTL_USER", "root"),
-        ("ETCDCTL_PASSWORD", PASSWORD),
-    ];
+    let environment =
+        [("RUNBOOK_LOG", "runbook.log"), ("ETCDCTL_USER", "root"), ("ETCDCTL_PASSWORD", PASSWORD)];
     let run = |words: &[&str]| {
         let words = [words, &["-i", "3.inv"]].concat();
         cluster.sandbox.runbook_with(&environment, &words)
@@ -97,10 +91,7 @@ fn the_log_explains_a_diagnosis_and_has_no_secret() {
         assert!(log.contains(entry), "no `{entry}` in the log");
     }
     let keys = cluster.sandbox.tree_where(|name| name.ends_with(".key"));
-    let keys: Vec<_> = keys
-        .values()
-        .map(|pem| String::from_utf8_lossy(pem))
-        .collect();
+    let keys: Vec<_> = keys.values().map(|pem| String::from_utf8_lossy(pem)).collect();
     let key_lines: Vec<_> = keys.iter().filter_map(|pem| pem.lines().nth(2)).collect();
     assert!(key_lines.len() > 6, "the private keys weren't found");
     for secret in [VALUE, PASSWORD, IN_CONFIG].into_iter().chain(key_lines) {
@@ -120,22 +111,10 @@ fn assert_explains_stopped_member(log: &str) {
         lines.any(|line| words.iter().all(|word| line.contains(word)))
     };
     let etcd2 = r#""host":"etcd2""#;
-    assert!(
-        has_line(&[" member ms=", etcd2, "refuses connections"]),
-        "{status}"
-    );
-    assert!(
-        has_line(&[" probe ms=", etcd2, r#""active":"inactive""#]),
-        "{status}"
-    );
-    assert!(
-        has_line(&[" diagnosis ms=", etcd2, r#""healthy":2"#]),
-        "{status}"
-    );
+    assert!(has_line(&[" member ms=", etcd2, "refuses connections"]), "{status}");
+    assert!(has_line(&[" probe ms=", etcd2, r#""active":"inactive""#]), "{status}");
+    assert!(has_line(&[" diagnosis ms=", etcd2, r#""healthy":2"#]), "{status}");
 
-    assert!(
-        has_line(&[" disk ms=", etcd2, r#""damage":null"#, r#""revision":"#]),
-        "{status}"
-    );
+    assert!(has_line(&[" disk ms=", etcd2, r#""damage":null"#, r#""revision":"#]), "{status}");
     assert!(has_line(&[r#" command name="status""#]), "{status}");
 }

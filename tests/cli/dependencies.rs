@@ -49,32 +49,11 @@ const ALLOWED: [(&str, &[&str]); 22] = [
     ("report", &["diagnosis", "etcd", "fleet", "model", "text"]),
     ("run", &["model"]),
     ("monitor", &["diagnosis", "model", "pki"]),
-    (
-        "plan",
-        &[
-            "dsl",
-            "etcd",
-            "inventory",
-            "model",
-            "pki",
-            "snapshot",
-            "text",
-        ],
-    ),
+    ("plan", &["dsl", "etcd", "inventory", "model", "pki", "snapshot", "text"]),
     ("sim", &["etcd", "model", "run", "snapshot"]),
     (
         "world",
-        &[
-            "backups",
-            "etcd",
-            "host",
-            "kubernetes",
-            "model",
-            "pki",
-            "run",
-            "snapshot",
-            "text",
-        ],
+        &["backups", "etcd", "host", "kubernetes", "model", "pki", "run", "snapshot", "text"],
     ),
 ];
 
@@ -156,31 +135,23 @@ fn the_evaluator_imports_no_verbs() {
             open.extend(names.filter(|name| !name.is_empty() && seen.insert(name.clone())));
         }
     }
-    assert!(
-        seen.contains("hosts") && !seen.contains("verbs"),
-        "{seen:?}"
-    );
+    assert!(seen.contains("hosts") && !seen.contains("verbs"), "{seen:?}");
 }
 
 /// The source files of `engine/operations`, by their paths in `src`.
 fn operations() -> Vec<(String, String)> {
     let all = files("engine/operations/src", "rs").into_iter();
-    let all: Vec<_> = all
-        .map(|(file, text)| (file.rsplit("/src/").next().unwrap().to_owned(), text))
-        .collect();
+    let all: Vec<_> =
+        all.map(|(file, text)| (file.rsplit("/src/").next().unwrap().to_owned(), text)).collect();
     assert!(all.len() > 20, "the sources weren't found");
     all
 }
 
 #[test]
 fn each_folder_of_operations_uses_only_lower_ones() {
-    let lowest_first = [
-        "context", "inputs", "cluster", "plan", "health", "run", "fleet", "lib.rs",
-    ];
+    let lowest_first = ["context", "inputs", "cluster", "plan", "health", "run", "fleet", "lib.rs"];
     let level = |path: &str| {
-        let found = lowest_first
-            .iter()
-            .position(|folder| path.starts_with(folder));
+        let found = lowest_first.iter().position(|folder| path.starts_with(folder));
         found.unwrap_or_else(|| panic!("`{path:.30}` is in no known folder"))
     };
     for (file, text) in operations() {

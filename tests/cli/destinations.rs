@@ -8,17 +8,9 @@ use crate::support::{CommandOutput, Fixture};
 /// Runs a command in a mount namespace of its own, after a shell script has prepared that.
 fn after_mounts(cluster: &LocalCluster, script: &str, words: &[&str]) -> CommandOutput {
     let inner = cluster.sandbox.command("", &[], words);
-    let variables = inner
-        .get_envs()
-        .filter_map(|(name, value)| Some((name, value?)));
+    let variables = inner.get_envs().filter_map(|(name, value)| Some((name, value?)));
     let output = Command::new("unshare")
-        .args([
-            "--mount",
-            "sh",
-            "-ec",
-            &format!("{script}; exec \"$@\""),
-            "sh",
-        ])
+        .args(["--mount", "sh", "-ec", &format!("{script}; exec \"$@\""), "sh"])
         .arg(inner.get_program())
         .args(inner.get_args())
         .env_clear()
@@ -43,11 +35,7 @@ fn a_backup_needs_its_share_and_retire_needs_room() {
     let store = format!("backup_store={}/share", cluster.sandbox.path().display());
     for place in ["to=share/new/a.db", "to=share/a.db", &store] {
         let run = |name, script| {
-            after_mounts(
-                &cluster,
-                script,
-                &["exec", name, "-i", "1.inv", "--yes", "-e", place],
-            )
+            after_mounts(&cluster, script, &["exec", name, "-i", "1.inv", "--yes", "-e", place])
         };
         run("backup", listed).assert_stderr(10, &["nothing is mounted there"]);
         run("retire", listed).assert_stderr(10, &["nothing is mounted there"]);
@@ -72,15 +60,7 @@ fn a_backup_needs_its_share_and_retire_needs_room() {
         run "backup.etcdrb"
     }"#;
     cluster.sandbox.write("own.etcdrb", own.as_bytes());
-    let words = [
-        "exec",
-        "own.etcdrb",
-        "-i",
-        "1.inv",
-        "--yes",
-        "-e",
-        "to=share/new/a.db",
-    ];
+    let words = ["exec", "own.etcdrb", "-i", "1.inv", "--yes", "-e", "to=share/new/a.db"];
     after_mounts(&cluster, listed, &words).assert_stderr(2, &["nothing is mounted there"]);
     assert!(!cluster.sandbox.path().join("share/new").exists());
 }
@@ -91,10 +71,7 @@ fn a_run_says_that_it_creates_a_directory() {
     let fixture = Fixture::with_lines("new-directory", lines);
     let output = fixture.own("exec", &["--format", "jsonl"]);
     let text = output.stdout + &output.stderr;
-    assert!(
-        text.contains("creates the directory") && text.contains("new/dir"),
-        "{text}"
-    );
+    assert!(text.contains("creates the directory") && text.contains("new/dir"), "{text}");
     assert!(fixture.has_file("new/dir/copy"));
 }
 

@@ -20,9 +20,7 @@ fn exec(cluster: &LocalCluster, line: &str) -> CommandOutput {
 #[track_caller]
 fn shell(cluster: &LocalCluster, script: &str) -> String {
     let mut command = Command::new("sh");
-    command
-        .args(["-ec", script])
-        .current_dir(cluster.sandbox.path());
+    command.args(["-ec", script]).current_dir(cluster.sandbox.path());
     let output = command.output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap()
@@ -69,10 +67,7 @@ fn only_short_leases_end_if_only_the_backup_is_left() {
     restore("").assert_stderr(0, &counts);
     assert_eq!(keys(&cluster), "/hour /plain /year/a");
     let leases = cluster.etcdctl(&["lease", "list"]);
-    assert!(
-        leases.contains(&long) && !leases.contains(&short),
-        "{leases}"
-    );
+    assert!(leases.contains(&long) && !leases.contains(&short), "{leases}");
     restore(" -e again=true -e leases=keep").assert_stderr(0, &[]);
     assert_eq!(keys(&cluster), "/hour /lock/shop/leader /plain /year/a");
 
@@ -118,11 +113,8 @@ fn restores_without_a_dead_host_and_takes_it_back() {
             "cp 3.inv one.inv; sed -i -e '/^etcd2 /s/$/ {closed}/' -e s,=e2/,=$PWD/e2/,g 3.inv"
         ),
     );
-    exec(
-        &cluster,
-        &format!("{attested} --override restore-over-live"),
-    )
-    .assert_stderr(4, &["etcd3"]);
+    exec(&cluster, &format!("{attested} --override restore-over-live"))
+        .assert_stderr(4, &["etcd3"]);
 
     (1..=3).for_each(|n| cluster.kill(n));
     shell(&cluster, "mv one.inv 3.inv; rm -r e1/data e2");
@@ -142,12 +134,7 @@ fn restores_without_a_dead_host_and_takes_it_back() {
 fn with_secrets() -> LocalCluster {
     let cluster = LocalCluster::new(1, 1);
     shell(&cluster, "echo backup_secrets=true >>1.inv");
-    for line in [
-        "put /kept v",
-        "put /kept w",
-        "user add root:secret",
-        "auth enable",
-    ] {
+    for line in ["put /kept v", "put /kept w", "user add root:secret", "auth enable"] {
         cluster.etcdctl(&Vec::from_iter(line.split(' ')));
     }
     exec(&cluster, "backup -i 1.inv")
@@ -165,10 +152,8 @@ fn with_secrets() -> LocalCluster {
 #[track_caller]
 fn assert_old_client_reads(cluster: &LocalCluster) {
     let tls = "--cacert old/ca.crt --cert old/client.crt --key old/client.key";
-    let get = format!(
-        "etcdctl --endpoints https://127.0.0.1:{} {tls} get /kept",
-        cluster.ports[0].0
-    );
+    let get =
+        format!("etcdctl --endpoints https://127.0.0.1:{} {tls} get /kept", cluster.ports[0].0);
     assert_eq!(shell(cluster, &get), "/kept\nw\n");
 }
 
@@ -188,10 +173,8 @@ fn a_backup_brings_back_the_ca() {
     shell(&cluster, "rm -r e1 pki");
     cluster.succeeds(&["repair", "-i", "1.inv", "--yes", "-q"]);
     assert_old_client_reads(&cluster);
-    let with_key = shell(
-        &cluster,
-        r#"grep -rlF "$(sed -n 3p old/ca.key)" . | sort | xargs stat -c '%a %n'"#,
-    );
+    let with_key =
+        shell(&cluster, r#"grep -rlF "$(sed -n 3p old/ca.key)" . | sort | xargs stat -c '%a %n'"#);
     assert_eq!(with_key, "600 ./old/ca.key\n600 ./pki/ca.key\n");
 }
 
@@ -206,11 +189,7 @@ fn a_deploy_after_the_disaster_is_refused_and_can_be_corrected() {
     let restore = format!("restore -i 1.inv {OVER_LIVE}");
     exec(&cluster, &restore).assert_stderr(0, &["had another CA", "`-e replace_ca=true`"]);
     assert_eq!(keys(&cluster), "/kept");
-    exec(
-        &cluster,
-        &format!("{restore} -e replace_ca=true -e again=true"),
-    )
-    .assert_stderr(0, &[]);
+    exec(&cluster, &format!("{restore} -e replace_ca=true -e again=true")).assert_stderr(0, &[]);
     assert_old_client_reads(&cluster);
 }
 
@@ -225,10 +204,7 @@ fn a_blank_host_gets_no_other_ca_than_its_peers() {
     exec(&cluster, "restore -i 3.inv")
         .assert_stderr(10, &["`etcd1` trusts the CA", "replace_ca=true"]);
     exec(&cluster, "restore -i 3.inv -e replace_ca=true").assert_stderr(0, &["creates a new CA"]);
-    assert_eq!(
-        (cluster.voters().len(), keys(&cluster)),
-        (3, "/kept".to_owned())
-    );
+    assert_eq!((cluster.voters().len(), keys(&cluster)), (3, "/kept".to_owned()));
 }
 
 #[runbook_test::needs(server)]
@@ -242,21 +218,11 @@ fn a_cluster_keeps_the_name_in_its_own_store() {
     );
     for name in ["prod", "etcd"] {
         shell(&cluster, "rm -rf store; mkdir store");
-        run(
-            &cluster,
-            &format!("exec backup -i inventories/prod/hosts -e etcd_cluster={name}"),
-        )
-        .assert_stderr(0, &[]);
+        run(&cluster, &format!("exec backup -i inventories/prod/hosts -e etcd_cluster={name}"))
+            .assert_stderr(0, &[]);
         shell(&cluster, "rm -r state");
-        let metrics = run(
-            &cluster,
-            "status -i inventories/prod/hosts --format prometheus",
-        )
-        .stdout;
-        assert!(
-            metrics.contains(&format!("cluster=\"{name}\"")),
-            "{metrics}"
-        );
+        let metrics = run(&cluster, "status -i inventories/prod/hosts --format prometheus").stdout;
+        assert!(metrics.contains(&format!("cluster=\"{name}\"")), "{metrics}");
     }
 }
 
@@ -265,19 +231,9 @@ fn a_cluster_keeps_the_name_in_its_own_store() {
 fn a_directory_names_its_cluster_without_neighbors() {
     let cluster = LocalCluster::prepare(1, "");
     let label = || {
-        let metrics = run(
-            &cluster,
-            "status -i inventory/site1/hosts.ini --format prometheus",
-        )
-        .stdout;
-        metrics
-            .split("cluster=\"")
-            .nth(1)
-            .unwrap()
-            .split('"')
-            .next()
-            .unwrap()
-            .to_owned()
+        let metrics =
+            run(&cluster, "status -i inventory/site1/hosts.ini --format prometheus").stdout;
+        metrics.split("cluster=\"").nth(1).unwrap().split('"').next().unwrap().to_owned()
     };
     shell(
         &cluster,
@@ -299,11 +255,8 @@ fn leases_stay_if_the_cluster_or_its_disks_still_have_them() {
         cluster.etcdctl(&["put", "/leader", "a", "--lease", &old]);
         exec(&cluster, "backup -i 1.inv").assert_stderr(0, &[]);
         cluster.etcdctl(&["lease", "revoke", &short]);
-        run(
-            &cluster,
-            &format!("plan restore -i 1.inv -o saved.plan {OVER_LIVE}"),
-        )
-        .assert_stderr(0, &[]);
+        run(&cluster, &format!("plan restore -i 1.inv -o saved.plan {OVER_LIVE}"))
+            .assert_stderr(0, &[]);
         cluster.etcdctl(&["lease", "revoke", &long]);
         cluster.etcdctl(&["put", "/leader", "b", "--lease", &new]);
         if !is_serving {
@@ -311,18 +264,10 @@ fn leases_stay_if_the_cluster_or_its_disks_still_have_them() {
             exec(&cluster, "backup -i 1.inv -e to=later.db").assert_stderr(0, &[]);
             cluster.kill(1);
         }
-        let restore = if is_serving {
-            "saved.plan"
-        } else {
-            "restore -i 1.inv"
-        };
+        let restore = if is_serving { "saved.plan" } else { "restore -i 1.inv" };
         exec(&cluster, restore).assert_stderr(0, &["the cluster still has them"]);
         assert_eq!(keys(&cluster), "/a /b");
-        assert!(
-            cluster
-                .etcdctl(&["lease", "list"])
-                .contains("found 2 leases")
-        );
+        assert!(cluster.etcdctl(&["lease", "list"]).contains("found 2 leases"));
     }
 }
 
@@ -353,12 +298,7 @@ fn a_resumed_restore_fetches_its_snapshot_again_and_rechecks_the_locks() {
         }
         cluster.sandbox.write("go", b"");
         let resumed = run(&cluster, "resume last --yes");
-        assert_eq!(
-            resumed.stderr.contains("has left its lease"),
-            has_moved,
-            "{}",
-            resumed.stderr
-        );
+        assert_eq!(resumed.stderr.contains("has left its lease"), has_moved, "{}", resumed.stderr);
         assert_eq!(
             keys(&cluster),
             if has_moved { "/later /lock" } else { "/lock" },

@@ -72,18 +72,13 @@ fn help_texts_describe_every_option() {
     for command in COMMANDS {
         let text = help(&sandbox, command);
         let lines: Vec<_> = text.lines().collect();
-        assert!(
-            lines.iter().all(|line| line.chars().count() <= 100),
-            "{command:?}: {text}"
-        );
+        assert!(lines.iter().all(|line| line.chars().count() <= 100), "{command:?}: {text}");
         // The description follows after two spaces, or on the next line.
         for (at, line) in lines.iter().enumerate() {
             let option = line.trim_start();
             let bare =
                 line.len() - option.len() <= 6 && option.starts_with('-') && !option.contains("  ");
-            let below = lines
-                .get(at + 1)
-                .is_some_and(|l| l.starts_with("          "));
+            let below = lines.get(at + 1).is_some_and(|l| l.starts_with("          "));
             assert!(!bare || below, "{command:?}: `{option}` is not described");
         }
         if command.len() == 1 {
@@ -94,9 +89,8 @@ fn help_texts_describe_every_option() {
 
 /// The long options that a help text lists.
 pub fn options(help: &str) -> BTreeSet<String> {
-    let listed = help
-        .lines()
-        .filter(|line| line.starts_with("  -") || line.starts_with("      --"));
+    let listed =
+        help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
     let words = listed.flat_map(|line| line.split([' ', ',', '.']).take(10));
     let long = words.filter(|word| word.starts_with("--") && word.len() > 2);
     long.map(str::to_owned).collect()
@@ -119,11 +113,7 @@ fn man_pages_list_every_option() {
     for command in COMMANDS {
         let page = sandbox.runbook(&[&["man"], command].concat());
         let name = format!("runbook-{}", command.join("-"));
-        assert!(
-            page.stdout.contains(&format!(".TH {name} 1")),
-            "{}",
-            page.stdout
-        );
+        assert!(page.stdout.contains(&format!(".TH {name} 1")), "{}", page.stdout);
         let file = std::fs::read_to_string(sandbox.path().join(format!("man1/{name}.1")));
         assert_eq!(file.unwrap(), page.stdout, "{name}");
         let plain = page.stdout.replace("\\-", "-");
@@ -131,9 +121,7 @@ fn man_pages_list_every_option() {
             assert!(plain.contains(&option), "{name} lacks {option}");
         }
     }
-    sandbox
-        .runbook(&["man", "frobnicate"])
-        .assert_stderr(64, &["no command `frobnicate`"]);
+    sandbox.runbook(&["man", "frobnicate"]).assert_stderr(64, &["no command `frobnicate`"]);
 }
 
 #[test]
@@ -149,10 +137,7 @@ fn completions_include_every_option() {
                     "fish" => option.replacen("--", "-l ", 1),
                     _ => option,
                 };
-                assert!(
-                    script.stdout.contains(&word),
-                    "{shell}: {command:?}: {word}"
-                );
+                assert!(script.stdout.contains(&word), "{shell}: {command:?}: {word}");
             }
         }
     }
@@ -163,14 +148,7 @@ fn reports_a_missing_snapshot() {
     let sandbox = Sandbox::new();
     sandbox.write("a.inv", b"[etcd]\nh1 ansible_connection=local\n");
     sandbox
-        .runbook(&[
-            "plan",
-            "restore.etcdrb",
-            "-i",
-            "a.inv",
-            "-e",
-            "snapshot=bakup.db",
-        ])
+        .runbook(&["plan", "restore.etcdrb", "-i", "a.inv", "-e", "snapshot=bakup.db"])
         .assert_stderr(10, &["there is no snapshot", "bakup.db"]);
 }
 
@@ -256,8 +234,6 @@ fn heading_anchor(line: &str) -> String {
         return String::new();
     };
     let title = title.trim_start_matches('#').trim().to_lowercase();
-    let characters = title
-        .chars()
-        .filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+    let characters = title.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
     characters.collect::<String>().replace(' ', "-")
 }

@@ -36,10 +36,7 @@ fn shows_a_saved_plan_with_the_command_that_runs_it() {
     let save = ["plan", "own.etcdrb", "-i", "web.inv", "-o", "a.plan"];
     let output = sandbox.runbook(&save);
     assert_eq!(output.code, 0, "{}", output.stderr);
-    let command = output
-        .stderr
-        .lines()
-        .find_map(|l| l.trim().strip_prefix("run it  "));
+    let command = output.stderr.lines().find_map(|l| l.trim().strip_prefix("run it  "));
     let command = command.unwrap().to_owned();
     for format in ["markdown", "html"] {
         let dry = sandbox.runbook(&["exec", "a.plan", "-C", "--format", format]);

@@ -85,9 +85,7 @@ fn a_project_and_its_saved_plan_may_have_byte_order_marks() {
 fn a_file_in_latin_1_is_refused_with_its_name_and_line() {
     for name in file_names() {
         let fixture = project();
-        save_again(&fixture, name, |text| {
-            [b"\n# caf\xe9\n", text.as_bytes()].concat()
-        });
+        save_again(&fixture, name, |text| [b"\n# caf\xe9\n", text.as_bytes()].concat());
 
         let output = fixture.sandbox.runbook(&PLAN);
         output.assert_stderr(10, &[name, "line 2 isn't UTF-8 text"]);
@@ -161,9 +159,7 @@ fn a_vault_is_decoded_but_its_password_is_not() {
 fn a_lookup_never_returns_a_byte_order_mark() {
     let fixture = project();
     let variables = "b: \"{{ lookup('file', 'word', errors='ignore') }}\"\n";
-    fixture
-        .sandbox
-        .write("group_vars/web.yml", variables.as_bytes());
+    fixture.sandbox.write("group_vars/web.yml", variables.as_bytes());
     fixture.sandbox.write("word", &ENCODINGS[0]("é"));
 
     let output = fixture.sandbox.runbook(&PLAN);

@@ -18,19 +18,14 @@ fn write(sandbox: &Sandbox, lines: &str) {
 
 fn exec(cluster: &LocalCluster, lines: &str, more: &[&str]) -> CommandOutput {
     write(&cluster.sandbox, lines);
-    cluster
-        .sandbox
-        .runbook(&[&["exec", "own.etcdrb", "-i", "1.inv", "--yes"], more].concat())
+    cluster.sandbox.runbook(&[&["exec", "own.etcdrb", "-i", "1.inv", "--yes"], more].concat())
 }
 
 #[track_caller]
 fn assert_says(output: &CommandOutput, code: i32, text: &str) {
     let all = format!("{}{}", output.stdout, output.stderr);
     assert!(
-        output.code == code
-            && Vec::from_iter(all.split_whitespace())
-                .join(" ")
-                .contains(text),
+        output.code == code && Vec::from_iter(all.split_whitespace()).join(" ").contains(text),
         "{all}"
     );
 }
@@ -42,22 +37,13 @@ fn bad_input_names_its_line_and_its_fix() {
     cluster.succeeds(&["exec", "deploy.etcdrb", "-i", "1.inv", "--yes"]);
     let sandbox = &cluster.sandbox;
     for (line, fix) in [
-        (
-            "setting \"hartbeat-interval\" to 150",
-            "`heartbeat-interval`?",
-        ),
+        ("setting \"hartbeat-interval\" to 150", "`heartbeat-interval`?"),
         ("setting \"snapshot-count\" to \"many\"", "a whole number"),
         ("setting \"data-dir\" to \"/srv/etcd\"", "move data-dir"),
         ("setting \"log-level\"", "NAME to VALUE"),
         ("setting \"quota-backend-bytes\" to 1KiB", "larger quota"),
-        (
-            "setting \"listen-client-urls\" to \"http://127.0.0.1:1\"",
-            "keep that URL",
-        ),
-        (
-            "setting \"v\" to 2 of kube-apiserver",
-            "api-servers(members)",
-        ),
+        ("setting \"listen-client-urls\" to \"http://127.0.0.1:1\"", "keep that URL"),
+        ("setting \"v\" to 2 of kube-apiserver", "api-servers(members)"),
         ("move data-dir to \"/srv/etcd\"", "quorum-safe"),
         ("etcd-user shop role shpo", "etcd-role \"shpo\""),
         ("etcd-user shop password \"plain\"", "expected secret"),
@@ -68,10 +54,7 @@ fn bad_input_names_its_line_and_its_fix() {
         ("put-key \"/a\"", "needs one value"),
         ("put-key \"/a\" from \"none.json\"", "none.json"),
         ("put-key \"/registry/pods/a\" value 1", "kubectl apply"),
-        (
-            "for n in [1, 2] { put-key \"/a\" value n }",
-            "only write a key once",
-        ),
+        ("for n in [1, 2] { put-key \"/a\" value n }", "only write a key once"),
         ("serve-tls", "install-certificates"),
         ("directory \"/srv/{number(host.name)}\"", "whole number"),
     ] {
@@ -86,15 +69,10 @@ fn bad_input_names_its_line_and_its_fix() {
     for (lines, fix) in [
         ("run \"rolling-restart.etcdrb\" on prod", "may only be read"),
         ("run \"backup.etcdrb\" on members", "declare no target"),
-        (
-            "run \"backup.etcdrb\"\nrun \"backup.etcdrb\" on prod",
-            "above the first step",
-        ),
+        ("run \"backup.etcdrb\"\nrun \"backup.etcdrb\" on prod", "above the first step"),
     ] {
         write(sandbox, lines);
-        sandbox
-            .runbook(&["check", "own.etcdrb"])
-            .assert_stderr(10, &[fix]);
+        sandbox.runbook(&["check", "own.etcdrb"]).assert_stderr(10, &[fix]);
     }
 }
 
@@ -113,10 +91,7 @@ fn every_new_word_is_still_a_name() {
     let text = fixture.text_of("own.etcdrb")
         + &each("procedure WORD(WORD: target) { ensure reachable(WORD) }\n");
     fixture.sandbox.write("own.etcdrb", text.as_bytes());
-    fixture
-        .sandbox
-        .runbook(&["fmt", "own.etcdrb"])
-        .assert_stderr(0, &[]);
+    fixture.sandbox.runbook(&["fmt", "own.etcdrb"]).assert_stderr(0, &[]);
     fixture.own("exec", &[]).assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("log").trim(), words);
 }
@@ -135,9 +110,7 @@ fn a_download_is_exact_private_and_replaces_nothing() {
     let copy = fixture.sandbox.path().join("got/2000");
     assert!(fs::read(&copy).unwrap() == bytes);
     assert_eq!(copy.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    fixture
-        .own("exec", &[])
-        .assert_stderr(10, &["move it away"]);
+    fixture.own("exec", &[]).assert_stderr(10, &["move it away"]);
 }
 
 #[runbook_test::needs(server)]
@@ -147,29 +120,15 @@ fn users_are_rolled_back_resumed_and_never_lock_runbook_out() {
     let secrets = ["-e", "word=sesame root_password=sesame2"];
     let users = "param word: secret\nstep \"Shop\" on members {\netcd-role shop read \"/a/\" write \"\"\netcd-user shop password word role shop\n}\nrun \"enable-auth.etcdrb\"";
     exec(&cluster, &format!("{users}\n{FAIL}"), &secrets).assert_stderr(5, &[]);
-    assert_eq!(
-        cluster.etcdctl(&["user", "list"]) + &cluster.etcdctl(&["role", "list"]),
-        ""
-    );
+    assert_eq!(cluster.etcdctl(&["user", "list"]) + &cluster.etcdctl(&["role", "list"]), "");
 
-    exec(
-        &cluster,
-        &format!("{FAIL}\n{users}\non failure {{ pause }}"),
-        &secrets,
-    )
-    .assert_stderr(2, &[]);
+    exec(&cluster, &format!("{FAIL}\n{users}\non failure {{ pause }}"), &secrets)
+        .assert_stderr(2, &[]);
     cluster.sandbox.write("go", b"");
-    cluster
-        .sandbox
-        .runbook(&["resume", "last"])
-        .assert_stderr(10, &["needs the secret"]);
+    cluster.sandbox.runbook(&["resume", "last"]).assert_stderr(10, &["needs the secret"]);
     cluster.succeeds(&[&["resume", "last"][..], &secrets].concat());
     cluster.etcdctl(&["--user", "shop:sesame", "put", "/b", "1"]);
-    assert_says(
-        &exec(&cluster, users, &secrets),
-        0,
-        "no changes were needed",
-    );
+    assert_says(&exec(&cluster, users, &secrets), 0, "no changes were needed");
 
     fs::remove_file(cluster.sandbox.path().join("go")).unwrap();
     let shop =
@@ -239,10 +198,7 @@ fn deleted_keys_are_counted_and_come_back_in_a_rollback() {
         fs::read_to_string(cluster.sandbox.path().join("urls")).unwrap(),
         format!("https://127.0.0.1:{}\n", cluster.ports[0].0)
     );
-    cluster
-        .sandbox
-        .runbook(&["rollback", "last", "--yes"])
-        .assert_stderr(5, &[]);
+    cluster.sandbox.runbook(&["rollback", "last", "--yes"]).assert_stderr(5, &[]);
     assert_eq!(keys(), before);
 }
 
@@ -254,11 +210,7 @@ fn a_key_is_put_once_resumed_and_rolled_back() {
     cluster.etcdctl(&["put", "/old", "hush-0"]);
     cluster.etcdctl(&["put", "/older", "stays"]);
     sandbox.write("value.json", b"{\"a\": 1}");
-    let keys = || {
-        cluster
-            .etcdctl(&["get", "/", "--prefix"])
-            .replace('\n', " ")
-    };
+    let keys = || cluster.etcdctl(&["get", "/", "--prefix"]).replace('\n', " ");
     let before = keys();
     let secrets = ["-e", r#"{"passwords": {"ann": "hush-1"}}"#];
     let lines = format!(
@@ -280,22 +232,13 @@ fn a_key_is_put_once_resumed_and_rolled_back() {
     cluster.succeeds(&[&["resume", "last"][..], &secrets].concat());
     assert_eq!(keys(), r#"/old {"a": 1} /older stays /users/ann hush-1 "#);
     for (path, content) in sandbox.tree_where(|path| !path.contains("/e1/data/")) {
-        assert!(
-            !String::from_utf8_lossy(&content).contains("hush"),
-            "{path}"
-        );
+        assert!(!String::from_utf8_lossy(&content).contains("hush"), "{path}");
     }
-    sandbox
-        .runbook(&["rollback", "last", "--yes"])
-        .assert_stderr(5, &[]);
+    sandbox.runbook(&["rollback", "last", "--yes"]).assert_stderr(5, &[]);
     assert_eq!(keys(), before);
 
     exec(&cluster, &lines, &secrets).assert_stderr(0, &[]);
-    assert_says(
-        &exec(&cluster, &lines, &secrets),
-        0,
-        "no changes were needed",
-    );
+    assert_says(&exec(&cluster, &lines, &secrets), 0, "no changes were needed");
     assert_eq!(fs::read(sandbox.path().join("told")).unwrap(), b"\n\n");
 }
 
@@ -350,13 +293,7 @@ fn only_a_backup_undoes_a_put_after_a_compaction() {
 fn keys_with_a_lease_are_only_deleted_on_request_and_stay_deleted() {
     let cluster = LocalCluster::new(1, 1);
     let granted = cluster.etcdctl(&["lease", "grant", "3600"]);
-    cluster.etcdctl(&[
-        "put",
-        "/pg/leader",
-        "a",
-        "--lease",
-        granted.split(' ').nth(1).unwrap(),
-    ]);
+    cluster.etcdctl(&["put", "/pg/leader", "a", "--lease", granted.split(' ').nth(1).unwrap()]);
     cluster.etcdctl(&["put", "/pg/config", "b"]);
     let keys = || cluster.etcdctl(&["get", "/", "--prefix"]);
     let delete = |leases: &str| {
@@ -368,12 +305,8 @@ fn keys_with_a_lease_are_only_deleted_on_request_and_stay_deleted() {
         );
         exec(&cluster, &lines, &[])
     };
-    let roll_back = || {
-        cluster
-            .sandbox
-            .runbook(&["rollback", "last", "--yes"])
-            .assert_stderr(5, &[])
-    };
+    let roll_back =
+        || cluster.sandbox.runbook(&["rollback", "last", "--yes"]).assert_stderr(5, &[]);
     assert_says(&delete(""), 0, "leases delete` also deletes");
     assert_eq!(keys(), "/pg/leader\na\n");
     roll_back();
@@ -404,10 +337,7 @@ fn a_program_with_if_changed_runs_once_after_a_change_even_if_that_was_in_anothe
         fixture.own("exec", &[]).assert_stderr(2, &[]);
         assert!(fixture.has_file("made") && !fixture.has_file("told"));
         fixture.sandbox.write("go", b"");
-        fixture
-            .sandbox
-            .runbook(&["resume", "last"])
-            .assert_stderr(0, &[]);
+        fixture.sandbox.runbook(&["resume", "last"]).assert_stderr(0, &[]);
         fixture.own("exec", &[]).assert_stderr(0, &[]);
         assert_eq!(fixture.text_of("told"), "\n");
         fs::remove_file(fixture.sandbox.path().join("made")).unwrap();
@@ -428,14 +358,10 @@ fn a_saved_plan_notices_a_changed_script() {
     sandbox.write("log", b"");
     fixture.own("plan", &["-o", "a.plan"]).assert_stderr(0, &[]);
     sandbox.write("drain", b"echo other");
-    sandbox
-        .runbook(&["exec", "a.plan", "--yes"])
-        .assert_stderr(8, &["script drain"]);
+    sandbox.runbook(&["exec", "a.plan", "--yes"]).assert_stderr(8, &["script drain"]);
     sandbox.write("drain", b"echo reviewed");
     sandbox.write("log", b"earlier\n");
-    sandbox
-        .runbook(&["exec", "a.plan", "--yes"])
-        .assert_stderr(0, &[]);
+    sandbox.runbook(&["exec", "a.plan", "--yes"]).assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("log"), "earlier\nreviewed\n");
 }
 
@@ -453,32 +379,19 @@ fn file_changes_only_the_mode_and_a_rollback_brings_it_back() {
     for (path, mode) in paths.iter().zip([0o664, 0o2755]) {
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
     }
-    let modes = || {
-        paths
-            .each_ref()
-            .map(|path| path.metadata().unwrap().permissions().mode() & 0o7777)
-    };
+    let modes =
+        || paths.each_ref().map(|path| path.metadata().unwrap().permissions().mode() & 0o7777);
     assert_says(&fixture.own("exec", &[]), 0, "mode 0664 -> 0000");
     assert_eq!(modes(), [0, 0o700]);
-    fixture
-        .sandbox
-        .runbook(&["rollback", "last", "--yes"])
-        .assert_stderr(5, &[]);
-    assert_eq!(
-        (modes(), fixture.text_of("key")),
-        ([0o664, 0o2755], "text".to_owned())
-    );
+    fixture.sandbox.runbook(&["rollback", "last", "--yes"]).assert_stderr(5, &[]);
+    assert_eq!((modes(), fixture.text_of("key")), ([0o664, 0o2755], "text".to_owned()));
 }
 
 #[runbook_test::needs(server)]
 #[test]
 fn a_saved_plan_restores_the_copy_of_another_cluster_that_it_was_made_with() {
     let (production, staging) = (LocalCluster::new(1, 1), LocalCluster::new(1, 1));
-    for (key, value) in [
-        ("/secrets/a", "hush"),
-        ("/app", "1"),
-        ("/secrets/a", "hush"),
-    ] {
+    for (key, value) in [("/secrets/a", "hush"), ("/app", "1"), ("/secrets/a", "hush")] {
         production.etcdctl(&["put", key, value]);
     }
     let lines = format!(
@@ -489,20 +402,11 @@ fn a_saved_plan_restores_the_copy_of_another_cluster_that_it_was_made_with() {
     assert_says(&exec(&staging, &lines, &[]), 3, "restore-over-live");
     assert!(!copy.exists());
     let plan = "plan own.etcdrb -i 1.inv -o p.plan --override restore-over-live --override other-cluster --reason test";
-    assert_says(
-        &staging.succeeds(&Vec::from_iter(plan.split(' '))),
-        0,
-        "leaves out 1 key",
-    );
+    assert_says(&staging.succeeds(&Vec::from_iter(plan.split(' '))), 0, "leaves out 1 key");
     production.etcdctl(&["put", "/app", "2"]);
     staging.succeeds(&["exec", "p.plan", "--yes"]);
     assert_eq!(staging.etcdctl(&["get", "/", "--prefix"]), "/app\n1\n");
-    assert!(
-        !fs::read(copy)
-            .unwrap()
-            .windows(4)
-            .any(|bytes| bytes == b"hush")
-    );
+    assert!(!fs::read(copy).unwrap().windows(4).any(|bytes| bytes == b"hush"));
 }
 
 #[runbook_test::needs(server)]

@@ -14,10 +14,7 @@ fn check_leads_to_the_fix() {
     let shell = |command| format!("step \"S\" on members {{ shell \"{command}\" leaves etcd }}");
     for (lines, says) in [
         (shell("{member.etcdctl} defrag"), "`defragment`"),
-        (
-            shell("{member.etcdctl} --endpoints=a get b"),
-            "ETCDCTL_ENDPOINTS=VALUE",
-        ),
+        (shell("{member.etcdctl} --endpoints=a get b"), "ETCDCTL_ENDPOINTS=VALUE"),
         (
             format!("let ctl = member.etcdctl\n{}", shell("{ctl} get b")),
             "only works directly in a shell command",
@@ -25,9 +22,7 @@ fn check_leads_to_the_fix() {
     ] {
         let sandbox = Sandbox::new();
         write_runbook(&sandbox, &lines, "");
-        sandbox
-            .runbook(&["check", "own.etcdrb"])
-            .assert_stderr(10, &[says]);
+        sandbox.runbook(&["check", "own.etcdrb"]).assert_stderr(10, &[says]);
     }
 }
 
@@ -70,9 +65,7 @@ fn a_test_can_say_what_it_prints() {
           expect program "etcdctl put a" ran on etcd3
         }"#;
     write_runbook(&sandbox, lines, test);
-    sandbox
-        .runbook(&["test", "own.etcdrb"])
-        .assert_stderr(0, &[]);
+    sandbox.runbook(&["test", "own.etcdrb"]).assert_stderr(0, &[]);
 }
 
 #[runbook_test::needs(server)]
@@ -111,31 +104,18 @@ fn reaches_the_member_with_tls_and_a_password() {
     );
     let output = run("1.inv");
     let said = output.stdout + &output.stderr;
-    assert!(
-        output.code == 2 && said.contains("`etcd_password_file`"),
-        "{said}"
-    );
+    assert!(output.code == 2 && said.contains("`etcd_password_file`"), "{said}");
 
     write_runbook(sandbox, lines, "");
     sandbox.write("password", PASSWORD.as_bytes());
-    cluster.write_inventory(
-        "login.inv",
-        &[1],
-        "etcd_username=root\netcd_password_file=password\n",
-    );
+    cluster.write_inventory("login.inv", &[1], "etcd_username=root\netcd_password_file=password\n");
     let output = run("login.inv");
     let said = output.stdout + &output.stderr;
-    assert!(
-        output.code == 0 && said.contains("ready is yes, was ********"),
-        "{said}"
-    );
+    assert!(output.code == 0 && said.contains("ready is yes, was ********"), "{said}");
     assert!(!said.contains("ecret 7319"), "{said}");
     let files =
         sandbox.tree_where(|path| !path.ends_with("/password") && !path.contains("/e1/data"));
     for (path, bytes) in files {
-        assert!(
-            !String::from_utf8_lossy(&bytes).contains("ecret 7319"),
-            "{path}"
-        );
+        assert!(!String::from_utf8_lossy(&bytes).contains("ecret 7319"), "{path}");
     }
 }

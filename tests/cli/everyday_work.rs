@@ -30,11 +30,7 @@ fn put(fixture: &Fixture, name: &str, text: &str, mode: u32) {
 }
 
 fn mode(fixture: &Fixture, name: &str) -> u32 {
-    fs::metadata(fixture.sandbox.path().join(name))
-        .unwrap()
-        .permissions()
-        .mode()
-        & 0o7777
+    fs::metadata(fixture.sandbox.path().join(name)).unwrap().permissions().mode() & 0o7777
 }
 
 #[test]
@@ -55,34 +51,17 @@ fn trees_and_copies_change_once_and_are_undone() {
     };
     let before = state();
     exec(&fixture).assert_stderr(3, &["replace-files"]);
-    let replace = || {
-        with_dir(
-            &fixture,
-            "exec",
-            &["--override", "replace-files", "--reason", "a test"],
-        )
-    };
+    let replace =
+        || with_dir(&fixture, "exec", &["--override", "replace-files", "--reason", "a test"]);
     replace().assert_stderr(2, &["test -e"]);
-    assert_eq!(
-        state(),
-        (false, "outside".to_owned(), [0o750, 0o640, 0o604, 0o604])
-    );
-    fixture
-        .sandbox
-        .runbook(&["rollback", "last", "--yes"])
-        .assert_stderr(5, &[]);
+    assert_eq!(state(), (false, "outside".to_owned(), [0o750, 0o640, 0o604, 0o604]));
+    fixture.sandbox.runbook(&["rollback", "last", "--yes"]).assert_stderr(5, &[]);
     assert_eq!(state(), before);
-    assert_eq!(
-        fixture.text_of("old/a/b") + &fixture.text_of("old/link"),
-        "old/a/boutside"
-    );
+    assert_eq!(fixture.text_of("old/a/b") + &fixture.text_of("old/link"), "old/a/boutside");
     put(&fixture, "works", "", 0o644);
     replace().assert_stderr(0, &[]);
     let again = with_dir(&fixture, "plan", &[]).stdout;
-    assert!(
-        again.contains("no changes") && !fixture.has_file("old"),
-        "{again}"
-    );
+    assert!(again.contains("no changes") && !fixture.has_file("old"), "{again}");
 }
 
 #[test]
@@ -99,10 +78,7 @@ fn a_text_goes_where_a_called_runbook_wants_a_path() {
     let lines =
         "param to: string\nrun \"backup.etcdrb\"\n".to_owned() + &step("print \"{dir}/{to}\"");
     let fixture = Fixture::with_lines("text", &lines);
-    fixture
-        .sandbox
-        .runbook(&["check", "own.etcdrb"])
-        .assert_stderr(0, &[]);
+    fixture.sandbox.runbook(&["check", "own.etcdrb"]).assert_stderr(0, &[]);
 }
 
 #[test]
@@ -184,16 +160,11 @@ fn a_printed_rollback_has_the_secret_of_its_cleanup() {
         "finally {\nstep \"End\" on here {\nshell \"test -n $s\" leaves etcd with s = word\n}\n}\n";
     let fixture = Fixture::with_lines(
         "again",
-        &format!(
-            "param word: secret\n{cleanup}{}{FAIL}",
-            step("directory \"{dir}/new\"")
-        ),
+        &format!("param word: secret\n{cleanup}{}{FAIL}", step("directory \"{dir}/new\"")),
     );
     put(&fixture, "secrets.yml", "word: plum-tree", 0o600);
     let failed = with_dir(&fixture, "exec", &["-e", "@secrets.yml"]).stderr;
-    let (_, printed) = failed
-        .split_once("alternative: runbook rollback")
-        .expect(&failed);
+    let (_, printed) = failed.split_once("alternative: runbook rollback").expect(&failed);
     let review = fixture
         .sandbox
         .runbook(&["show", "last", "--format", "markdown", "-e", "@secrets.yml"])
@@ -246,10 +217,7 @@ fn lets_in_loops_reach_limits_guards_and_procedures() {
     }"#;
     let fixture = Fixture::new("lets", runbook, "");
     put(&fixture, "t.j2", "{{ all[0] }} {{ home }}", 0o644);
-    fixture
-        .sandbox
-        .runbook(&["test", "own.etcdrb"])
-        .assert_stderr(0, &[]);
+    fixture.sandbox.runbook(&["test", "own.etcdrb"]).assert_stderr(0, &[]);
 }
 
 #[test]

@@ -13,11 +13,7 @@ fn churn(cluster: &LocalCluster, times: usize) {
     (0..times).for_each(|_| put(cluster, "heartbeat", 1));
     let answer = cluster.etcdctl(&["get", "heartbeat0", "-w", "json"]);
     let answer: serde_json::Value = serde_json::from_str(&answer).unwrap();
-    cluster.etcdctl(&[
-        "compact",
-        "--physical",
-        &answer["header"]["revision"].to_string(),
-    ]);
+    cluster.etcdctl(&["compact", "--physical", &answer["header"]["revision"].to_string()]);
     cluster.etcdctl(&["defrag"]);
 }
 
@@ -41,10 +37,7 @@ fn keys_show_the_history_after_a_compaction() {
         cluster.kill(1);
         fs::remove_dir_all(file(&cluster, 1, "wal")).unwrap();
         if is_emptied {
-            assert_has(
-                &ends_with(3, &cluster, "repair --yes"),
-                "1 key differed at revision",
-            );
+            assert_has(&ends_with(3, &cluster, "repair --yes"), "1 key differed at revision");
         } else {
             ends_with(0, &cluster, "repair --yes");
             assert_eq!(count(&cluster, "old"), 3);
@@ -94,10 +87,7 @@ fn a_plan_counts_the_keys_of_a_cluster_behind_its_backup() {
     ends_with(0, &cluster, "exec backup");
     start_empty(&cluster, &[1]);
     put(&cluster, "new", 2);
-    assert_has(
-        &ends_with(0, &cluster, &format!("plan restore {OVER_LIVE}")),
-        "Loses 2 new keys",
-    );
+    assert_has(&ends_with(0, &cluster, &format!("plan restore {OVER_LIVE}")), "Loses 2 new keys");
     cluster.etcdctl(&["defrag"]);
     cluster.kill(1);
     assert_has(&ends_with(0, &cluster, "plan restore"), "Loses 2 new keys");
@@ -131,11 +121,7 @@ fn a_restore_names_the_last_backup_of_each_newer_timeline() {
     start_empty(&cluster, &[1]);
     put(&cluster, "second", 9);
     ends_with(2, &cluster, "exec backup");
-    let text = ends_with(
-        0,
-        &cluster,
-        &format!("plan restore -e snapshot=old.db {OVER_LIVE}"),
-    );
+    let text = ends_with(0, &cluster, &format!("plan restore -e snapshot=old.db {OVER_LIVE}"));
     assert_has(&text, "Loses 9 new keys");
     assert_has(&text, ": 2 new keys");
 }
@@ -157,11 +143,7 @@ fn users_and_authentication_are_data() {
     let text = ends_with(3, &cluster, "exec restore --yes");
     assert_has(&text, "the run turns authentication off");
     assert!(cluster.pid(1).is_none());
-    let text = ends_with(
-        0,
-        &cluster,
-        "plan restore --override discard-data --reason test",
-    );
+    let text = ends_with(0, &cluster, "plan restore --override discard-data --reason test");
     assert_has(&text, "with 2 keys; turns authentication off");
     assert_has(&text, "This turns authentication off.");
 }

@@ -37,10 +37,7 @@ fn a_refusal_names_its_guards() {
         format!("let window = \"closed\"\nrequire window == \"open\" else \"Wait.\"\n{WRITE}");
     let fixture = Fixture::with_lines("exit-refused", &lines);
     let exit = &last_line(&fixture.own("exec", &JSONL))["exit"];
-    assert_eq!(
-        (&exit["code"], &exit["changed"]),
-        (&json!(3), &json!(false))
-    );
+    assert_eq!((&exit["code"], &exit["changed"]), (&json!(3), &json!(false)));
     assert_eq!(exit["refused_by"][0]["guard"], "window == \"open\"");
     assert_eq!(exit["to_do"], json!(["Wait."]));
 }
@@ -119,10 +116,7 @@ fn a_fleet_has_one_line_for_all_of_its_clusters() {
 
     let (result, exit) = exec(&format!("require cluster == \"other\"\n{write}"));
     assert_eq!(result, json!([3, false]), "{exit}");
-    assert_eq!(
-        exit["refused_by"][0]["guard"], "cluster == \"other\"",
-        "{exit}"
-    );
+    assert_eq!(exit["refused_by"][0]["guard"], "cluster == \"other\"", "{exit}");
 
     assert_eq!(exec(&write).0, json!([0, true]));
     assert_eq!(exec(&write).0, json!([0, false]));
@@ -131,8 +125,5 @@ fn a_fleet_has_one_line_for_all_of_its_clusters() {
         "step \"Fail\" on web { shell \"test -d {dir}\"\nensure data-dir-empty(web) }\non failure { pause }",
     );
     assert_eq!(result, json!([2, true]), "{exit}");
-    assert_eq!(
-        exit["refused_by"][0]["guard"], "data-dir-empty(web)",
-        "{exit}"
-    );
+    assert_eq!(exit["refused_by"][0]["guard"], "data-dir-empty(web)", "{exit}");
 }

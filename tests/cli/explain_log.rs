@@ -25,9 +25,7 @@ fn piped(args: &[&str], input: &[u8]) -> Output {
 
 fn headings(text: &str) -> Vec<&str> {
     let lines = text.lines();
-    lines
-        .filter(|line| !line.is_empty() && !line.starts_with(' '))
-        .collect()
+    lines.filter(|line| !line.is_empty() && !line.starts_with(' ')).collect()
 }
 
 #[test]
@@ -58,10 +56,7 @@ fn a_pasted_log_is_read_even_without_its_line_breaks() {
         let text = Sandbox::new().runbook(&["explain", &log]).stdout;
         assert_eq!(
             headings(&text)[..2],
-            [
-                "no space left on device (fatal; line 2)",
-                "auth: permission denied (line 1)"
-            ]
+            ["no space left on device (fatal; line 2)", "auth: permission denied (line 1)"]
         );
     }
 }
@@ -77,17 +72,11 @@ fn a_wrapped_line_is_still_one_line() {
 fn a_log_without_a_known_error_is_only_counted() {
     for output in [
         piped(&["explain", "-"], b"the moon is full\nspace exceeded\n"),
-        piped(
-            &["explain"],
-            b"Jan 03 03:00:16 db1 etcd[7]: the moon is full\nspace exceeded\n",
-        ),
+        piped(&["explain"], b"Jan 03 03:00:16 db1 etcd[7]: the moon is full\nspace exceeded\n"),
     ] {
         let said = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(10));
-        assert!(
-            output.stdout.is_empty() && said.contains("2 lines"),
-            "{said}"
-        );
+        assert!(output.stdout.is_empty() && said.contains("2 lines"), "{said}");
     }
 }
 
@@ -107,22 +96,14 @@ fn input_that_is_no_log_stays_unread() {
         let (pipe, pipe_writer) = rustix::pipe::pipe().unwrap();
         let (socket, socket_writer) = std::os::unix::net::UnixStream::pair().unwrap();
         for writer in [pipe_writer, socket_writer.into()] {
-            std::fs::File::from(writer)
-                .write_all(text.as_bytes())
-                .unwrap();
+            std::fs::File::from(writer).write_all(text.as_bytes()).unwrap();
         }
         for input in [OwnedFd::from(file), pipe, socket.into()] {
             let mut command = sandbox.command(".", &[], &["explain"]);
             let output = command.stdin(input.try_clone().unwrap()).output().unwrap();
-            assert!(
-                output.status.success() && output.stderr.is_empty(),
-                "{output:?}"
-            );
+            assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
             assert_eq!(output.stdout, overview.as_bytes());
-            assert_eq!(
-                std::io::read_to_string(std::fs::File::from(input)).unwrap(),
-                text
-            );
+            assert_eq!(std::io::read_to_string(std::fs::File::from(input)).unwrap(), text);
         }
     }
 }
@@ -139,13 +120,7 @@ fn a_log_may_be_compressed_or_in_utf16() {
     let little: Vec<_> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let expected = piped(&["explain", "-"], log.as_bytes());
-    for input in [
-        gzip(log.as_bytes()),
-        gzip(&little),
-        little,
-        big,
-        marked.into_bytes(),
-    ] {
+    for input in [gzip(log.as_bytes()), gzip(&little), little, big, marked.into_bytes()] {
         assert_eq!(piped(&["explain"], &input), expected);
         assert_eq!(piped(&["explain", "-"], &input), expected);
     }

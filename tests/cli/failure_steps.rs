@@ -22,19 +22,11 @@ fn run_after_the_rollback_and_keep_the_exit_code() {
     let fixture = fixture("rollback");
     fixture.own("exec", &[]).assert_stderr(
         64,
-        &[
-            "Run the shell command of step 3?",
-            "On failure: roll back; then: 2. Page",
-        ],
+        &["Run the shell command of step 3?", "On failure: roll back; then: 2. Page"],
     );
     let review = fixture.own("plan", &["--format", "markdown"]).stdout;
-    assert!(
-        review.contains("Only after a failure") && review.contains("exit 7"),
-        "{review}"
-    );
-    fixture
-        .own("exec", &["-y", "-v"])
-        .assert_stderr(5, &["FAILED 2. Page", "done 3. Log"]);
+    assert!(review.contains("Only after a failure") && review.contains("exit 7"), "{review}");
+    fixture.own("exec", &["-y", "-v"]).assert_stderr(5, &["FAILED 2. Page", "done 3. Log"]);
     assert_eq!(fixture.text_of("log"), "1\n");
 }
 
@@ -54,9 +46,6 @@ fn do_not_run_without_a_failure() {
     let fixture = fixture("rollback");
     fixture.sandbox.write("go", b"");
     fixture.own("exec", &["-y"]).assert_stderr(0, &[]);
-    fixture
-        .sandbox
-        .runbook(&["rollback", "last"])
-        .assert_stderr(5, &[]);
+    fixture.sandbox.runbook(&["rollback", "last"]).assert_stderr(5, &[]);
     assert!(!fixture.has_file("log"));
 }

@@ -39,12 +39,8 @@ step "Install" on web {
   }
 }"#;
     let fixture = Fixture::with_lines("contents", lines);
-    fixture
-        .sandbox
-        .write("web.inv", b"[web]\nh1 ansible_connection=local\n");
-    fixture
-        .sandbox
-        .write("templates/page.j2", b"nothing to hide\n");
+    fixture.sandbox.write("web.inv", b"[web]\nh1 ansible_connection=local\n");
+    fixture.sandbox.write("templates/page.j2", b"nothing to hide\n");
     for (n, text) in TEXTS.iter().enumerate() {
         plant(&fixture, &format!("source/{n}"), text);
         for name in ["uploaded", "copied", "rendered", "edited", "removed"] {
@@ -85,19 +81,11 @@ fn only_diff_shows_the_content_in_any_format() {
 #[test]
 fn no_content_is_stored_even_with_diff() {
     let fixture = fixture();
-    let saved = fixture.own(
-        "plan",
-        &[&REPLACE[..], &["--diff", "-o", "saved.plan"]].concat(),
-    );
+    let saved = fixture.own("plan", &[&REPLACE[..], &["--diff", "-o", "saved.plan"]].concat());
     assert_eq!(saved.code, 0, "{}", saved.stderr);
-    let run = fixture
-        .sandbox
-        .runbook(&["exec", "saved.plan", "--diff", "--yes"]);
+    let run = fixture.sandbox.runbook(&["exec", "saved.plan", "--diff", "--yes"]);
     run.assert_stderr(0, &[&format!("{MARKER}-source/0")]);
-    assert_eq!(
-        fixture.text_of("host/uploaded0"),
-        fixture.text_of("source/0")
-    );
+    assert_eq!(fixture.text_of("host/uploaded0"), fixture.text_of("source/0"));
     assert_nothing_is_stored(&fixture);
 
     // A file that runbook has uploaded counts as its own, but its text isn't from a runbook.

@@ -38,10 +38,7 @@ fn a_replaced_file_keeps_its_mode_unless_the_runbook_names_one() {
 
     fixture.own("exec", &REPLACE).assert_stderr(0, &[]);
     let found = ["a", "b", "c"].map(|name| (fixture.text_of(name), mode(&fixture, name)));
-    assert_eq!(
-        found,
-        [0o600, 0o750, 0o644].map(|mode| ("new\n".to_owned(), mode))
-    );
+    assert_eq!(found, [0o600, 0o750, 0o644].map(|mode| ("new\n".to_owned(), mode)));
 }
 
 #[test]
@@ -54,9 +51,7 @@ fn a_new_file_is_only_public_if_its_content_may_be() {
 
     let sandbox = &fixture.sandbox;
     let mut packed = GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    packed
-        .write_all(&sandbox.write_snapshot("etcd.db"))
-        .unwrap();
+    packed.write_all(&sandbox.write_snapshot("etcd.db")).unwrap();
     sandbox.write("etcd.db.gz", &packed.finish().unwrap());
     let script = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=a -keyout pem -out pem.crt
         openssl pkey -in pem -outform DER -out der
@@ -72,9 +67,6 @@ fn a_new_file_is_only_public_if_its_content_may_be() {
 
     fixture.own("exec", &["--yes"]).assert_stderr(0, &[]);
     let written = |name| mode(&fixture, &format!("out/{name}"));
-    assert_eq!(
-        uploads.map(written),
-        [0o644, 0o600, 0o600, 0o600, 0o600, 0o600, 0o644]
-    );
+    assert_eq!(uploads.map(written), [0o644, 0o600, 0o600, 0o600, 0o600, 0o600, 0o644]);
     assert_eq!(templates.map(written), [0o644, 0o600]);
 }

@@ -17,9 +17,7 @@ impl Machine {
         machine.add("id", &format!("echo {uid}"));
         machine.add("cc", "");
         machine.add("cargo", "[ \"$1\" = --version ] && echo cargo 1.999.0");
-        for name in [
-            "bash", "cp", "dirname", "env", "grep", "sed", "sort", "uname",
-        ] {
+        for name in ["bash", "cp", "dirname", "env", "grep", "sed", "sort", "uname"] {
             let mut paths = std::env::split_paths(PATH).map(|dir| dir.join(name));
             let found = paths.find(|path| path.exists()).unwrap();
             symlink(found, machine.0.path().join("bin").join(name)).unwrap();
@@ -29,8 +27,7 @@ impl Machine {
 
     fn add(&self, program: &str, script: &str) {
         let name = format!("bin/{program}");
-        self.0
-            .write(&name, format!("#!/bin/sh\n{script}\n").as_bytes());
+        self.0.write(&name, format!("#!/bin/sh\n{script}\n").as_bytes());
         fs::set_permissions(self.0.path().join(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
 
@@ -58,16 +55,11 @@ fn the_setup_asks_for_tools_and_not_for_packages() {
     let machine = Machine::new(1000);
     machine.run(SETUP).assert_stderr(1, &["missing: protoc"]);
     machine.add("dnf", "exit 1");
-    machine.run(SETUP).assert_stderr(
-        1,
-        &["as root: dnf install protobuf-compiler protobuf-devel"],
-    );
+    machine.run(SETUP).assert_stderr(1, &["as root: dnf install protobuf-compiler protobuf-devel"]);
     machine.add("protoc", "");
     machine.run(SETUP).assert_stderr(0, &[]);
     machine.add("cargo", "echo cargo 1.75.0");
-    machine
-        .run(SETUP)
-        .assert_stderr(1, &["Rust 1.", "or later"]);
+    machine.run(SETUP).assert_stderr(1, &["Rust 1.", "or later"]);
 }
 
 #[test]
@@ -78,9 +70,7 @@ fn the_setup_installs_with_dnf_or_brew_and_checks_the_result() {
     ] {
         let machine = Machine::new(uid);
         machine.add(manager, "");
-        machine
-            .run(SETUP)
-            .assert_stderr(1, &["still missing: protoc"]);
+        machine.run(SETUP).assert_stderr(1, &["still missing: protoc"]);
         machine.add(manager, "echo \"$*\"; cp ~/bin/cc ~/bin/protoc");
         machine.run(SETUP).assert_stderr(0, &[called]);
     }
@@ -89,27 +79,16 @@ fn the_setup_installs_with_dnf_or_brew_and_checks_the_result() {
 #[test]
 fn the_demo_and_the_tests_name_missing_tools_before_they_build() {
     let machine = Machine::new(1000);
-    machine
-        .run("./demo")
-        .assert_stderr(1, &["missing:", "python3", "setsid"]);
-    machine
-        .run("RUNBOOK=/nonexistent ./demo")
-        .assert_stderr(1, &["/nonexistent"]);
+    machine.run("./demo").assert_stderr(1, &["missing:", "python3", "setsid"]);
+    machine.run("RUNBOOK=/nonexistent ./demo").assert_stderr(1, &["/nonexistent"]);
     let short = machine.run("./test");
     short.assert_stderr(1, &["left out: linters", "missing:", "python3"]);
     for tool in ["protoc", "go.", "prometheus", "nvim", "root"] {
         assert!(!short.stderr.contains(tool), "{}", short.stderr);
     }
     let tests = machine.run("./test gate");
-    tests.assert_stderr(
-        1,
-        &[
-            "left out: lab-gate (needs root)",
-            "missing:",
-            "protoc",
-            "shellcheck",
-        ],
-    );
+    tests
+        .assert_stderr(1, &["left out: lab-gate (needs root)", "missing:", "protoc", "shellcheck"]);
 }
 
 #[test]
@@ -132,10 +111,8 @@ fn a_long_tmpdir_does_not_keep_ssh_from_connecting() {
     let port = free_port("127.0.0.1");
     let host = format!("one ansible_host=127.0.0.1 ansible_port={port} etcd_client_port={port}");
     sandbox.write("one.inv", format!("[etcd]\n{host}\n").as_bytes());
-    let output = sandbox.runbook_with(
-        &[("TMPDIR", long.to_str().unwrap())],
-        &["status", "-i", "one.inv"],
-    );
+    let output =
+        sandbox.runbook_with(&[("TMPDIR", long.to_str().unwrap())], &["status", "-i", "one.inv"]);
     output.assert_stderr(4, &[]);
     assert!(output.stdout.contains("refused"), "{}", output.stdout);
 }
@@ -163,10 +140,7 @@ fn the_name_of_a_job_leads_to_its_line_and_its_command() {
     }
 
     let explained = sandbox.runbook(&["explain", "replace"]).stdout;
-    assert!(
-        explained.contains("runbook exec replace.etcdrb -i INV -e member="),
-        "{explained}"
-    );
+    assert!(explained.contains("runbook exec replace.etcdrb -i INV -e member="), "{explained}");
     let scale = sandbox.runbook(&["scale"]);
     scale.assert_stderr(64, &["exec scale-up.etcdrb", "exec scale-down.etcdrb"]);
 }

@@ -58,10 +58,7 @@ impl LocalFleet {
             members.sandbox.write(&file, (text + variables).as_bytes());
             all.push(name);
         }
-        Self {
-            members,
-            names: all,
-        }
+        Self { members, names: all }
     }
 
     pub fn new(names: &[&str], variables: &str) -> Self {

@@ -59,22 +59,13 @@ fn follow(guide: &str, sandbox: &Sandbox, mut prepare: impl FnMut(&mut Typed)) {
     let text = command_blocks(&read(&format!("docs/guides/{guide}.md"))).join("\n");
     let lines = text.lines().map(|l| l.split(" # ").next().unwrap().trim());
     let programs = ["runbook ", "age ", "ssh-keygen "];
-    let lines: Vec<_> = lines
-        .filter(|l| programs.iter().any(|p| l.starts_with(p)))
-        .collect();
+    let lines: Vec<_> = lines.filter(|l| programs.iter().any(|p| l.starts_with(p))).collect();
     assert!(!lines.is_empty(), "{guide} has no commands");
     let mut output = String::new();
     for line in lines {
-        let mut typed = Typed {
-            line: line.to_owned(),
-            codes: &[0],
-            previous_output: output,
-        };
+        let mut typed = Typed { line: line.to_owned(), codes: &[0], previous_output: output };
         prepare(&mut typed);
-        assert!(
-            !typed.has("10.0.0."),
-            "`{line}` would leave the control node"
-        );
+        assert!(!typed.has("10.0.0."), "`{line}` would leave the control node");
         if !typed.has("schedule") {
             for command in ["runbook exec ", "runbook resume ", "runbook rollback "] {
                 typed.replace(command, &format!("{command}--yes "));
@@ -82,10 +73,7 @@ fn follow(guide: &str, sandbox: &Sandbox, mut prepare: impl FnMut(&mut Typed)) {
         }
         let code;
         (code, output) = run(sandbox, &typed.line);
-        assert!(
-            typed.codes.contains(&code),
-            "{guide}: `{line}` ended with {code}:\n{output}"
-        );
+        assert!(typed.codes.contains(&code), "{guide}: `{line}` ended with {code}:\n{output}");
     }
 }
 
@@ -145,9 +133,7 @@ fn kill(cluster: &LocalCluster, members: &[usize]) {
 fn every_guide_with_commands_is_followed() {
     let here = read("tests/cli/guides.rs");
     for (path, page) in pages("docs/guides") {
-        let name = path
-            .trim_start_matches("docs/guides/")
-            .trim_end_matches(".md");
+        let name = path.trim_start_matches("docs/guides/").trim_end_matches(".md");
         let blocks = command_blocks(&page);
         let is_followed = match FOLLOWED_ELSEWHERE.iter().find(|(guide, _)| *guide == name) {
             Some((_, program)) => read(program).contains(&path),
@@ -173,10 +159,7 @@ fn deleted_keys() {
     cluster.etcdctl(&["del", "/app/config"]);
     follow("deleted-keys", &cluster.sandbox, |typed| {
         typed.replace("48210", &put["header"]["revision"].to_string());
-        typed.replace(
-            "-o shop",
-            "-o shop --from k8s.db.gz --encryption-config keys.yaml",
-        );
+        typed.replace("-o shop", "-o shop --from k8s.db.gz --encryption-config keys.yaml");
     });
     assert_eq!(cluster.etcdctl(&["get", "/app/config"]), "/app/config\nx\n");
 }
@@ -272,10 +255,7 @@ fn protect_backups() {
     let variables =
         format!("backup_recipients={key}backup_signing_key=backup.key\nbackup_signers=signers\n");
     cluster.write_inventory("prod.inv", &[1, 2, 3], &variables);
-    succeeds(
-        sandbox,
-        "runbook exec backup -i prod.inv && cp backups/*/*-r*/* .",
-    );
+    succeeds(sandbox, "runbook exec backup -i prod.inv && cp backups/*/*-r*/* .");
     follow("protect-backups", sandbox, |_| {});
     succeeds(sandbox, "runbook snapshot verify backup.db");
 }
@@ -286,10 +266,7 @@ fn maintain_monitor_and_certificates() {
     let cluster = with_backup_file();
     let pod = "/registry/pods/default/a";
     cluster.etcdctl(&["put", pod, "pod"]);
-    succeeds(
-        &cluster.sandbox,
-        "rm backup.db* && runbook exec backup -i prod.inv -e to=backup.db",
-    );
+    succeeds(&cluster.sandbox, "rm backup.db* && runbook exec backup -i prod.inv -e to=backup.db");
     follow("maintain", &cluster.sandbox, |typed| {
         // A test must not install a timer on the machine that runs it.
         typed.replace("schedule ", "schedule -C ");
@@ -402,10 +379,7 @@ fn cluster_down() {
         typed.replace("repair", "repair --yes");
     });
     assert!(cluster.etcdctl(&["get", "precious"]).contains("kept"));
-    succeeds(
-        &cluster.sandbox,
-        "runbook repair -i prod.inv | grep 'nothing to do'",
-    );
+    succeeds(&cluster.sandbox, "runbook repair -i prod.inv | grep 'nothing to do'");
 }
 
 #[runbook_test::needs(server)]
@@ -445,10 +419,7 @@ fn review_upgrade_and_downgrade() {
             typed.replace("HEX", &digest);
         } else if typed.has("plan diff") {
             save("monday.plan");
-            succeeds(
-                sandbox,
-                "runbook plan set-quota -i prod.inv -o tuesday.plan",
-            );
+            succeeds(sandbox, "runbook plan set-quota -i prod.inv -o tuesday.plan");
             typed.codes = &[20];
         } else if typed.has("change.plan -C") {
             save("change.plan");
@@ -475,11 +446,7 @@ fn fleet() {
         typed.replace("eu-*,us-*", "eu-*,ap-*");
         if typed.has("HEX") {
             let (_, rest) = typed.previous_output.split_once("--digest ").unwrap();
-            assert!(
-                typed
-                    .previous_output
-                    .contains("2 clusters: 3.5.36 to 3.6.17")
-            );
+            assert!(typed.previous_output.contains("2 clusters: 3.5.36 to 3.6.17"));
             let digest = rest.split_whitespace().next().unwrap().to_owned();
             typed.replace("HEX", &digest);
         }

@@ -17,9 +17,7 @@ fn runbook(lines: &str) -> String {
 
 /// The plan as text, without its line breaks.
 fn plan(cluster: &LocalCluster, lines: &str, options: &[&str]) -> String {
-    cluster
-        .sandbox
-        .write("own.etcdrb", runbook(lines).as_bytes());
+    cluster.sandbox.write("own.etcdrb", runbook(lines).as_bytes());
     let words = [&["plan", "own.etcdrb", "-i", "3.inv"], options].concat();
     let text = cluster.succeeds(&words).stdout;
     text.split_whitespace().collect::<Vec<_>>().join(" ")
@@ -40,11 +38,7 @@ fn a_setting_that_stops_writes_is_undone_on_the_first_member() {
     output.assert_stderr(2, &["refuses writes", "request is too large"]);
     for number in 1..=3 {
         let settings = cluster.sandbox.path().join(format!("e{number}/etcd.conf"));
-        assert!(
-            !fs::read_to_string(settings)
-                .unwrap()
-                .contains("MAX_REQUEST")
-        );
+        assert!(!fs::read_to_string(settings).unwrap().contains("MAX_REQUEST"));
     }
     cluster.etcdctl(&["put", "key", &"x".repeat(1000)]);
 }
@@ -72,11 +66,7 @@ fn a_plan_keeps_what_it_knows_next_to_programs() {
     let cluster = LocalCluster::new(3, 3);
     let with_chat = |claim| {
         let chat = format!("step \"Tell the team\" on here {{ shell \"chat hello\" {claim} }}");
-        plan(
-            &cluster,
-            &format!("{chat}\nrun \"enable-auth.etcdrb\""),
-            &ROOT_PASSWORD,
-        )
+        plan(&cluster, &format!("{chat}\nrun \"enable-auth.etcdrb\""), &ROOT_PASSWORD)
     };
     for (claim, parts) in [
         (
@@ -88,10 +78,7 @@ fn a_plan_keeps_what_it_knows_next_to_programs() {
         ),
         (
             "leaves etcd",
-            [
-                "Down not at all",
-                "the runbook says `leaves etcd` for the shell command in step 1",
-            ],
+            ["Down not at all", "the runbook says `leaves etcd` for the shell command in step 1"],
         ),
     ] {
         let text = with_chat(claim);
@@ -104,15 +91,9 @@ fn a_plan_keeps_what_it_knows_next_to_programs() {
     let rounds = "for m in members {\nstep \"Drain {m.name}\" on here { shell \"drain-node {m.name}\" leaves etcd }\nstep \"Note\" on m { shell \"note-it\" leaves etcd }\n}";
     let text = plan(&cluster, rounds, &[]);
     let (steps, lines) = text.rsplit_once(" Does ").unwrap();
-    assert!(
-        lines.starts_with("runs \"Drain {host}\" for etcd1, etcd2, etcd3"),
-        "{text}"
-    );
+    assert!(lines.starts_with("runs \"Drain {host}\" for etcd1, etcd2, etcd3"), "{text}");
     assert_eq!(
-        (
-            steps.matches("drain-node").count(),
-            steps.matches("note-it").count()
-        ),
+        (steps.matches("drain-node").count(), steps.matches("note-it").count()),
         (1, 1),
         "{text}"
     );
@@ -125,17 +106,12 @@ fn a_plan_keeps_what_it_knows_next_to_programs() {
 fn the_result_says_where_moved_data_is_kept() {
     let cluster = LocalCluster::new(3, 3);
     let step = "param dir: path = \".\"\nstep \"Move\" on first(members) rolling 1 {\nrequire quorum-safe(members)\nmove data-dir to \"{dir}/moved\"\n}";
-    cluster
-        .sandbox
-        .write("own.etcdrb", runbook(step).as_bytes());
+    cluster.sandbox.write("own.etcdrb", runbook(step).as_bytes());
     let output = cluster.succeeds(&["exec", "own.etcdrb", "-yi", "3.inv"]);
     let text = output.stdout + &output.stderr;
     let (_, kept) = text.split_once("kept: the old data as").unwrap();
     let path = kept.split_whitespace().next().unwrap();
-    assert!(
-        std::path::Path::new(path).join("member/snap/db").exists(),
-        "{text}"
-    );
+    assert!(std::path::Path::new(path).join("member/snap/db").exists(), "{text}");
     assert!(!text.contains("as planned"), "{text}");
 }
 
@@ -218,12 +194,7 @@ fn a_rollback_keeps_a_database_that_etcd_has_opened_since() {
     cluster.etcdctl(&["put", "after", "kept"]);
     let inode = database.metadata().unwrap().ino();
     let output = sandbox.runbook(&["rollback", "last", "--yes"]);
-    assert_eq!(
-        database.metadata().unwrap().ino(),
-        inode,
-        "{}",
-        output.stderr
-    );
+    assert_eq!(database.metadata().unwrap().ino(), inode, "{}", output.stderr);
     output.assert_stderr(9, &["stop the member first"]);
 
     // Of an etcd whose process is hidden, the host only sees the lock.
@@ -234,9 +205,7 @@ fn a_rollback_keeps_a_database_that_etcd_has_opened_since() {
     output.assert_stderr(9, &["stop the member first"]);
     drop(held);
 
-    sandbox
-        .runbook(&["rollback", "last", "--yes"])
-        .assert_stderr(5, &[]);
+    sandbox.runbook(&["rollback", "last", "--yes"]).assert_stderr(5, &[]);
     crate::incidents::start(&cluster, 1);
     for key in ["before", "after"] {
         assert!(cluster.etcdctl(&["get", key]).contains("kept"), "{key}");

@@ -13,10 +13,7 @@ fn the_main_jobs_fit_on_one_screen() {
         let text = output.stdout;
         for job in "deploy scale-up scale-down replace backup restore status repair new".split(' ')
         {
-            assert!(
-                text.contains(&format!("\n  {job}  ")),
-                "{job} isn't in {text}"
-            );
+            assert!(text.contains(&format!("\n  {job}  ")), "{job} isn't in {text}");
         }
         assert!(text.contains("runbook help "), "{text}");
         assert!(text.contains("`runbook restore` is short for"), "{text}");
@@ -46,16 +43,10 @@ fn overview_lists_every_command_and_shipped_runbook() {
         .collect();
     assert!(known.len() > 20, "{known:?}");
     let shipped = sandbox.runbook(&["view"]).stdout;
-    let shipped = shipped
-        .lines()
-        .filter_map(|line| Some(line.split_once(".etcdrb")?.0));
+    let shipped = shipped.lines().filter_map(|line| Some(line.split_once(".etcdrb")?.0));
     let complete = sandbox.runbook(&["help"]).stdout;
     for name in shipped.filter(|name| !name.contains('/')).chain(known) {
-        assert_eq!(
-            complete.matches(&format!("\n  {name}  ")).count(),
-            1,
-            "{name}"
-        );
+        assert_eq!(complete.matches(&format!("\n  {name}  ")).count(), 1, "{name}");
     }
 }
 
@@ -63,9 +54,7 @@ fn overview_lists_every_command_and_shipped_runbook() {
 fn the_name_of_every_shipped_runbook_is_a_command() {
     let sandbox = Sandbox::new();
     let shipped = sandbox.runbook(&["view"]).stdout;
-    let names = shipped
-        .lines()
-        .filter_map(|line| Some(line.split_once(".etcdrb")?.0));
+    let names = shipped.lines().filter_map(|line| Some(line.split_once(".etcdrb")?.0));
     let names: Vec<_> = names.filter(|name| !name.contains('/')).collect();
     assert!(names.len() > 20, "{names:?}");
     for name in names {
@@ -106,9 +95,7 @@ fn rehearse_needs_a_runbook_unless_it_cleans_up() {
     let sandbox = Sandbox::new();
     let text = help(&sandbox, &["rehearse"]);
     assert!(text.contains("rehearse [OPTIONS] <RUNBOOK>"), "{text}");
-    sandbox
-        .runbook(&["rehearse", "-i", "missing.inv"])
-        .assert_stderr(64, &["RUNBOOK"]);
+    sandbox.runbook(&["rehearse", "-i", "missing.inv"]).assert_stderr(64, &["RUNBOOK"]);
     sandbox
         .runbook(&["rehearse", "--clean", "-i", "missing.inv"])
         .assert_stderr(10, &["missing.inv"]);
@@ -128,9 +115,7 @@ fn only_the_short_help_leaves_options_out() {
         assert!(!short.contains(option), "{option}");
         let (before, _) = complete.split_once(option).unwrap();
         assert_eq!(
-            before
-                .lines()
-                .rfind(|line| line.starts_with(char::is_uppercase)),
+            before.lines().rfind(|line| line.starts_with(char::is_uppercase)),
             Some(heading)
         );
     }
@@ -154,17 +139,12 @@ fn other_ways_to_ask_get_the_same_answer() {
         ("exec -h -i local.inv restore", "exec restore --help"),
         ("help exit-codes", "explain exit-codes"),
         ("runs list", "runs"),
-        (
-            "backups list -i local.inv --format json",
-            "backups -i local.inv --format json",
-        ),
+        ("backups list -i local.inv --format json", "backups -i local.inv --format json"),
         ("backups list --fleet *.inv", "backups --fleet *.inv"),
     ] {
         assert_eq!(answer(tried), answer(usual), "{tried}");
     }
-    sandbox
-        .runbook(&["help", "frobnicate"])
-        .assert_stderr(10, &["`frobnicate`"]);
+    sandbox.runbook(&["help", "frobnicate"]).assert_stderr(10, &["`frobnicate`"]);
 }
 
 #[test]
@@ -216,10 +196,7 @@ fn the_help_of_a_runbook_has_its_parameters_and_overrides() {
     }
     let explained = sandbox.runbook(&["explain", "overrides"]).stdout;
     let explained = explained.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(
-        explained.contains("loses every write made after the snapshot"),
-        "{explained}"
-    );
+    assert!(explained.contains("loses every write made after the snapshot"), "{explained}");
     sandbox.write(
         "own.etcdrb",
         b"runbook own {\nabout \"Mine.\"\nedition 1\nparam n: int \"how many\"\ntarget web = group(web)\nstep \"Make\" on web {\ndirectory \"/srv/{n}\"\n}\n}\n",
@@ -277,10 +254,7 @@ fn shipped_runbooks_are_valid_and_formatted() {
 #[test]
 fn fmt_keeps_comments_and_is_idempotent() {
     let sandbox = Sandbox::new();
-    sandbox.write(
-        "a.etcdrb",
-        b"# why\nrunbook a {\nabout \"x\" # here\n   edition 1\n}\n",
-    );
+    sandbox.write("a.etcdrb", b"# why\nrunbook a {\nabout \"x\" # here\n   edition 1\n}\n");
     assert_eq!(sandbox.runbook(&["fmt", "--check", "a.etcdrb"]).code, 10);
     assert_eq!(sandbox.runbook(&["fmt", "a.etcdrb"]).code, 0);
     assert_eq!(sandbox.runbook(&["fmt", "--check", "a.etcdrb"]).code, 0);
@@ -291,14 +265,7 @@ fn fmt_keeps_comments_and_is_idempotent() {
 #[test]
 fn explains_verbs_guards_and_keywords() {
     let sandbox = Sandbox::new();
-    for word in [
-        "restore",
-        "quorum-safe",
-        "snapshot-verified",
-        "service",
-        "import",
-        "procedure",
-    ] {
+    for word in ["restore", "quorum-safe", "snapshot-verified", "service", "import", "procedure"] {
         let output = sandbox.runbook(&["explain", word]);
         assert!(
             output.code == 0 && output.stdout.lines().count() > 2,
@@ -308,14 +275,9 @@ fn explains_verbs_guards_and_keywords() {
         );
     }
     assert!(
-        sandbox
-            .runbook(&["explain"])
-            .stdout
-            .contains("Options of a step:\n  parallel, rolling")
+        sandbox.runbook(&["explain"]).stdout.contains("Options of a step:\n  parallel, rolling")
     );
-    sandbox
-        .runbook(&["explain", "nothing-like-it"])
-        .assert_stderr(10, &["nothing-like-it"]);
+    sandbox.runbook(&["explain", "nothing-like-it"]).assert_stderr(10, &["nothing-like-it"]);
 }
 
 /// `runbook ... | head` ends quietly.
@@ -323,15 +285,8 @@ fn explains_verbs_guards_and_keywords() {
 fn ignores_a_closed_pipe() {
     let binary = env!("CARGO_BIN_EXE_runbook");
     let script = format!("{binary} view restore.etcdrb | head -n 1");
-    let output = std::process::Command::new("sh")
-        .args(["-c", &script])
-        .output()
-        .unwrap();
-    assert!(
-        output.stderr.is_empty(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+    assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]

@@ -36,13 +36,8 @@ fn surround_what_repair_does_and_cannot_keep_a_cluster_down() {
     cluster.kill(1);
     fs::remove_dir_all(sandbox.path().join("e1/data/member")).unwrap();
     sandbox.write("restore.etcdrb", b"");
-    run(&["repair"]).assert_stderr(
-        0,
-        &[
-            "failed, and the run went on",
-            "uses the shipped restore.etcdrb",
-        ],
-    );
+    run(&["repair"])
+        .assert_stderr(0, &["failed, and the run went on", "uses the shipped restore.etcdrb"]);
     assert_eq!(log(), "begin\nresume\nend\n");
 
     cluster.kill(1);
@@ -51,20 +46,10 @@ fn surround_what_repair_does_and_cannot_keep_a_cluster_down() {
     output.assert_stderr(3, &["needs an override"]);
     let screen = output.stdout;
     assert!(screen.contains("--override without-hooks"), "{screen}");
-    sandbox.write(
-        "site.etcdrb",
-        hooks.replace("echo begin", "false").as_bytes(),
-    );
+    sandbox.write("site.etcdrb", hooks.replace("echo begin", "false").as_bytes());
     run(&["exec", "start"]).assert_stderr(2, &["belongs to the hook `tell`"]);
-    run(&[
-        "resume",
-        "last",
-        "--override",
-        "without-hooks",
-        "--reason",
-        "test",
-    ])
-    .assert_stderr(0, &[]);
+    run(&["resume", "last", "--override", "without-hooks", "--reason", "test"])
+        .assert_stderr(0, &[]);
     assert!(cluster.etcdctl(&["get", "key"]).contains("kept"));
 }
 
@@ -78,9 +63,7 @@ fn surround_the_run_on_each_cluster_of_a_fleet() {
           finally { step "End" on here { shell "echo end >> {cluster}.log" leaves etcd } }
         }"#;
     fleet.sandbox().write("site.etcdrb", hook.as_bytes());
-    fleet
-        .all(&["exec", "deploy", "--yes"])
-        .assert_stderr(0, &[]);
+    fleet.all(&["exec", "deploy", "--yes"]).assert_stderr(0, &[]);
     for name in &fleet.names {
         let log = fleet.sandbox().path().join(format!("{name}.log"));
         assert_eq!(fs::read_to_string(log).unwrap(), "begin\nend\n");

@@ -32,45 +32,26 @@ fn facts_and_outputs_choose_hosts_paths_and_text() {
         "80.h1: absent ->",
     ];
     sandbox.write("h2.role", b"idle\n");
-    sandbox
-        .runbook(&["exec", "a.plan"])
-        .assert_stderr(8, &["role", "idle"]);
+    sandbox.runbook(&["exec", "a.plan"]).assert_stderr(8, &["role", "idle"]);
     sandbox.write("h2.role", b"spare\n");
-    sandbox
-        .runbook(&["exec", "a.plan", "-v"])
-        .assert_stderr(0, &expected);
-    assert_eq!(
-        fixture.text_of("80.h1"),
-        format!("main {}", std::env::consts::ARCH)
-    );
+    sandbox.runbook(&["exec", "a.plan", "-v"]).assert_stderr(0, &expected);
+    assert_eq!(fixture.text_of("80.h1"), format!("main {}", std::env::consts::ARCH));
     assert!(!fixture.has_file("80.h2"));
-    fixture
-        .own("exec", &[])
-        .assert_stderr(0, &["no changes were needed"]);
+    fixture.own("exec", &[]).assert_stderr(0, &["no changes were needed"]);
 }
 
 #[test]
 fn refuses_output_that_cannot_be_used() {
     for (program, problem, fix) in [
-        (
-            "head -c 9 /bin/sh",
-            "printed something that isn't text",
-            "| base64",
-        ),
+        ("head -c 9 /bin/sh", "printed something that isn't text", "| base64"),
         ("seq 99999", "printed more than 4096 bytes", "| head -n 1"),
-        (
-            "cat /none",
-            "exited with status 1: cat: /none: No such",
-            "|| echo none",
-        ),
+        ("cat /none", "exited with status 1: cat: /none: No such", "|| echo none"),
     ] {
         let step = r#"step "Create" on web { directory "{dir}/{x}" }"#;
         let fixture =
             Fixture::with_lines("output", &format!("let x = output(\"{program}\")\n{step}"));
         let line = format!("`let x = output(\"{program} {fix}\")`");
-        fixture
-            .own("exec", &[])
-            .assert_stderr(10, &["on `h1`", problem, "own.etcdrb:6:9", &line]);
+        fixture.own("exec", &[]).assert_stderr(10, &["on `h1`", problem, "own.etcdrb:6:9", &line]);
     }
 }
 
@@ -91,13 +72,9 @@ fn values_reach_programs_as_data() {
         }"#,
     );
     fixture.sandbox.write("input", HOSTILE.as_bytes());
-    fixture
-        .own("exec", &[])
-        .assert_stderr(0, &["| word='a; exit 1'"]);
+    fixture.own("exec", &[]).assert_stderr(0, &["| word='a; exit 1'"]);
     assert_eq!(fixture.text_of("copy"), format!("{HOSTILE}a; exit 1"));
-    fixture
-        .own("exec", &[])
-        .assert_stderr(0, &["no changes were needed"]);
+    fixture.own("exec", &[]).assert_stderr(0, &["no changes were needed"]);
 }
 
 #[test]
@@ -112,9 +89,7 @@ fn steps_wait_for_programs_only_during_the_run() {
           ensure succeeds(web, "cd {dir}/{host.name} && echo >> n && test $(wc -l < n) -gt 1") within 1m
         }"#,
     );
-    fixture
-        .own("exec", &[])
-        .assert_stderr(3, &["on `h1` it exited with status 1"]);
+    fixture.own("exec", &[]).assert_stderr(3, &["on `h1` it exited with status 1"]);
     fixture.sandbox.write("go", b"");
     fixture.own("exec", &["-C"]).assert_stderr(0, &[]);
     assert!(!fixture.has_file("checked"));
@@ -130,18 +105,8 @@ fn simulated_programs_do_what_they_declare() {
         ("creates dir", undo, "nothing changed", ""),
         ("creates dir", "", "nothing changed", "is left over"),
         ("check \"has {dir}\"", undo, "nothing changed", ""),
-        (
-            "check \"has {dir}\"",
-            "",
-            "nothing changed",
-            "the effect of",
-        ),
-        (
-            "creates dir",
-            "",
-            "program \"add\" never ran",
-            "it ran on web1",
-        ),
+        ("check \"has {dir}\"", "", "nothing changed", "the effect of"),
+        ("creates dir", "", "program \"add\" never ran", "it ran on web1"),
         ("creates dir", "", "program \"last\" ran", "no `shell` with"),
         ("creates dir", "", "file \"/x\" = \"2\"", "it has \"1\""),
     ] {
@@ -172,9 +137,7 @@ fn simulated_programs_do_what_they_declare() {
         let text = output.stdout + &output.stderr;
         assert_eq!(output.code == 0, problem.is_empty(), "{text}");
         assert!(text.contains(problem), "{text}");
-        fixture
-            .own("simulate", &["--faults", "50"])
-            .assert_stderr(0, &[]);
+        fixture.own("simulate", &["--faults", "50"]).assert_stderr(0, &[]);
     }
 }
 
@@ -202,16 +165,9 @@ fn host_variables_choose_hosts_in_every_form_of_a_condition() {
     ] {
         let fixture = with_roles(&format!("{before}\n{}", marking(condition)), "role=primary");
         fixture.sandbox.runbook(&["fmt", "own.etcdrb"]);
-        assert!(
-            fixture.text_of("own.etcdrb").contains(condition),
-            "{condition}"
-        );
+        assert!(fixture.text_of("own.etcdrb").contains(condition), "{condition}");
         fixture.own("exec", &[]).assert_stderr(0, &[]);
-        assert_eq!(
-            ["h1", "h2"].map(|host| fixture.has_file(host)),
-            [false, true],
-            "{condition}"
-        );
+        assert_eq!(["h1", "h2"].map(|host| fixture.has_file(host)), [false, true], "{condition}");
     }
 }
 
@@ -226,14 +182,9 @@ fn a_condition_never_silently_uses_another_hosts_variable() {
 
 #[test]
 fn a_required_comparison_must_hold_on_every_host() {
-    for (other, code, says) in [
-        ("spare", 0, "done"),
-        ("replica", 3, "h2 has role \"replica\""),
-    ] {
+    for (other, code, says) in [("spare", 0, "done"), ("replica", 3, "h2 has role \"replica\"")] {
         let lines = format!("require chosen(role != \"{other}\")\n{}", marking("true"));
-        with_roles(&lines, "role=primary")
-            .own("exec", &[])
-            .assert_stderr(code, &[says]);
+        with_roles(&lines, "role=primary").own("exec", &[]).assert_stderr(code, &[says]);
     }
 }
 
@@ -241,20 +192,12 @@ fn a_required_comparison_must_hold_on_every_host() {
 fn a_script_is_shown_once_if_only_its_values_differ() {
     let lines = "step \"Say\" on web {\nshell \"\"\"\necho first\necho $r $d\n\"\"\" changes nothing with r = role, d = dir\n}";
     let plan = with_roles(lines, "role=primary").own("plan", &[]);
-    assert_eq!(
-        plan.stdout.matches("echo first").count(),
-        1,
-        "{}{}",
-        plan.stdout,
-        plan.stderr
-    );
+    assert_eq!(plan.stdout.matches("echo first").count(), 1, "{}{}", plan.stdout, plan.stderr);
     assert!(plan.stdout.contains("r='replica'"));
 }
 
 #[test]
 fn the_plan_refuses_to_download_a_directory() {
     let lines = "step \"Get\" on web {\ndownload \"{dir}/templates\" to \"{host.name}.out\"\n}";
-    Fixture::with_lines("download", lines)
-        .own("plan", &[])
-        .assert_stderr(10, &["is a directory"]);
+    Fixture::with_lines("download", lines).own("plan", &[]).assert_stderr(10, &["is a directory"]);
 }

@@ -20,9 +20,7 @@ fn plan(sandbox: &Sandbox, lines: &str, format: &str) -> CommandOutput {
 #[test]
 fn tests_of_the_authoring_runbooks_pass() {
     let files = std::fs::read_dir(AUTHORING).unwrap();
-    let mut files: Vec<_> = files
-        .map(|f| f.unwrap().path().display().to_string())
-        .collect();
+    let mut files: Vec<_> = files.map(|f| f.unwrap().path().display().to_string()).collect();
     files.retain(|file| file.ends_with(".etcdrb"));
     assert!(files.len() >= 3);
     for file in files {
@@ -54,10 +52,7 @@ fn mistakes_are_reported_at_their_line() {
         (r#"package "*" absent"#, "isn't a package name"),
         (r#"package curl version ">= 7""#, "isn't a package version"),
         (r#"package curl absent version "7""#, "can't have a version"),
-        (
-            "sysctl net.core.nothing = 1",
-            "no setting `net.core.nothing`",
-        ),
+        ("sysctl net.core.nothing = 1", "no setting `net.core.nothing`"),
         (r#"sysctl "../../etc/passwd" = 1"#, "write it with dots"),
         (r#"service "var.mount" stopped"#, "is a mount unit"),
         (r#"file "/etc" absent"#, "isn't a regular file"),
@@ -88,10 +83,8 @@ fn plans_show_diffs_only_of_files_that_everyone_can_read() {
     sandbox.write("file", b"token=hunter2\nport=1\n");
     let path = sandbox.path().join("file");
     let edit = format!("line \"port=2\" in {path:?} matching \"^port=\"");
-    for (lines, diff) in [
-        (edit, r"-port=1\n+port=2"),
-        (format!("file {path:?} absent"), "-port=1"),
-    ] {
+    for (lines, diff) in [(edit, r"-port=1\n+port=2"), (format!("file {path:?} absent"), "-port=1")]
+    {
         for (mode, is_shown) in [(0o644, true), (0o640, false)] {
             std::fs::set_permissions(&path, PermissionsExt::from_mode(mode)).unwrap();
             let json = plan(&sandbox, &lines, "json").stdout;
@@ -110,9 +103,5 @@ fn plans_show_diffs_only_of_files_that_everyone_can_read() {
 fn an_undo_can_use_the_verbs() {
     let lines = r#"shell "true" creates "/nowhere" undo { sysctl net.core.somaxconn = 77 }"#;
     let output = plan(&Sandbox::new(), lines, "json");
-    assert!(
-        output.stdout.contains("zz-runbook.conf"),
-        "{}",
-        output.stderr
-    );
+    assert!(output.stdout.contains("zz-runbook.conf"), "{}", output.stderr);
 }

@@ -51,10 +51,7 @@ impl ImportFixture {
         let text = RUNBOOK.replace("NAME", &name);
         sandbox.write("own.etcdrb", text.as_bytes());
         sandbox.write("lib/own.etcdrb", LIBRARY.as_bytes());
-        sandbox.write(
-            "web.inv",
-            b"[web]\nh1\nh2\n\n[web:vars]\nansible_connection=local\n",
-        );
+        sandbox.write("web.inv", b"[web]\nh1\nh2\n\n[web:vars]\nansible_connection=local\n");
         Self { sandbox, name }
     }
 
@@ -76,21 +73,10 @@ fn check_and_fmt_read_libraries() {
     let fixture = ImportFixture::new();
     for file in ["own.etcdrb", "lib/own.etcdrb"] {
         let output = fixture.runbook(&["check", file]);
-        assert!(
-            output.code == 0 && output.stderr.contains("good"),
-            "{}",
-            output.stderr
-        );
+        assert!(output.code == 0 && output.stderr.contains("good"), "{}", output.stderr);
     }
-    fixture.write_library(
-        &LIBRARY
-            .replace("  step", "step")
-            .replace("target,", "target  ,"),
-    );
-    assert_eq!(
-        fixture.runbook(&["fmt", "--check", "lib/own.etcdrb"]).code,
-        10
-    );
+    fixture.write_library(&LIBRARY.replace("  step", "step").replace("target,", "target  ,"));
+    assert_eq!(fixture.runbook(&["fmt", "--check", "lib/own.etcdrb"]).code, 10);
     assert_eq!(fixture.runbook(&["fmt", "lib/own.etcdrb"]).code, 0);
     assert_eq!(fixture.read_file("lib/own.etcdrb").unwrap(), LIBRARY);
 }
@@ -100,10 +86,7 @@ fn shows_errors_in_the_library_file() {
     let fixture = ImportFixture::new();
     fixture.write_library(&LIBRARY.replace("shell", "shel"));
     let output = fixture.runbook(&["check", "own.etcdrb"]);
-    output.assert_stderr(
-        10,
-        &["lib/own.etcdrb:5:5", "did you mean `shell`?", "1 error"],
-    );
+    output.assert_stderr(10, &["lib/own.etcdrb:5:5", "did you mean `shell`?", "1 error"]);
     let output = fixture.runbook(&["exec", "own.etcdrb", "-i", "web.inv"]);
     output.assert_stderr(10, &["lib/own.etcdrb:5:5"]);
 
@@ -113,27 +96,16 @@ fn shows_errors_in_the_library_file() {
         "service \"{text}\" stopped",
     ));
     let own = fixture.read_file("own.etcdrb").unwrap();
-    fixture
-        .sandbox
-        .write("own.etcdrb", own.replace("first", "etcd").as_bytes());
+    fixture.sandbox.write("own.etcdrb", own.replace("first", "etcd").as_bytes());
     let output = fixture.runbook(&["check", "own.etcdrb"]);
     output.assert_stderr(
         10,
-        &[
-            "members stop outside an outage",
-            "lib/own.etcdrb:5:5",
-            "called here",
-            "own.etcdrb:9:3",
-        ],
+        &["members stop outside an outage", "lib/own.etcdrb:5:5", "called here", "own.etcdrb:9:3"],
     );
     let output = fixture.runbook(&["check", "own.etcdrb", "--format", "json"]);
     let found: Value = serde_json::from_str(&output.stdout).unwrap();
-    let files: Vec<&str> = found[0]["labels"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter_map(|l| l["file"].as_str())
-        .collect();
+    let files: Vec<&str> =
+        found[0]["labels"].as_array().unwrap().iter().filter_map(|l| l["file"].as_str()).collect();
     assert_eq!(files, ["lib/own.etcdrb", "lib/own.etcdrb", "own.etcdrb"]);
 }
 
@@ -148,9 +120,7 @@ fn refuses_imports_from_outside_and_lists_searched_places() {
     ] {
         let text = RUNBOOK.replace("lib/own.etcdrb", path);
         fixture.sandbox.write("other.etcdrb", text.as_bytes());
-        fixture
-            .runbook(&["check", "other.etcdrb"])
-            .assert_stderr(10, &[path, says]);
+        fixture.runbook(&["check", "other.etcdrb"]).assert_stderr(10, &[path, says]);
     }
     let output = fixture.runbook(&["check", "other.etcdrb"]);
     output.assert_stderr(10, &["the shipped files (lib/members.etcdrb"]);
@@ -158,9 +128,7 @@ fn refuses_imports_from_outside_and_lists_searched_places() {
     let pipe = fixture.sandbox.path().join("lib/none.etcdrb");
     let status = std::process::Command::new("mkfifo").arg(pipe).status();
     assert!(status.unwrap().success());
-    fixture
-        .runbook(&["check", "other.etcdrb"])
-        .assert_stderr(10, &["not found in"]);
+    fixture.runbook(&["check", "other.etcdrb"]).assert_stderr(10, &["not found in"]);
 }
 
 #[test]
@@ -179,15 +147,9 @@ fn finds_the_shipped_library_from_any_directory() {
     fixture.sandbox.write("other.etcdrb", text.as_bytes());
     assert_eq!(fixture.runbook(&["check", "other.etcdrb"]).code, 0);
     let output = fixture.runbook(&["view"]);
-    assert!(
-        output.stdout.contains("restart-rolling, verify-members"),
-        "{}",
-        output.stdout
-    );
+    assert!(output.stdout.contains("restart-rolling, verify-members"), "{}", output.stdout);
     // A file with the same path next to the runbook takes precedence.
-    fixture
-        .sandbox
-        .write("lib/members.etcdrb", LIBRARY.as_bytes());
+    fixture.sandbox.write("lib/members.etcdrb", LIBRARY.as_bytes());
     fixture
         .runbook(&["check", "other.etcdrb"])
         .assert_stderr(10, &["no procedure is named `verify-members`"]);
@@ -221,18 +183,11 @@ fn saved_plans_are_stale_after_an_import_changed() {
     save(&fixture);
     fixture.write_library(&format!("# edited\n{LIBRARY}"));
     let output = fixture.runbook(&["exec", "a.plan", "--yes"]);
-    output.assert_stderr(
-        8,
-        &["import", "lib/own.etcdrb: sha256", "+# edited", "stale"],
-    );
+    output.assert_stderr(8, &["import", "lib/own.etcdrb: sha256", "+# edited", "stale"]);
     fixture.write_library("this does not even parse");
-    fixture
-        .runbook(&["exec", "a.plan", "--yes"])
-        .assert_stderr(8, &["lib/own.etcdrb: sha256"]);
+    fixture.runbook(&["exec", "a.plan", "--yes"]).assert_stderr(8, &["lib/own.etcdrb: sha256"]);
     fs::remove_file(fixture.sandbox.path().join("lib/own.etcdrb")).unwrap();
-    fixture
-        .runbook(&["exec", "a.plan", "--yes"])
-        .assert_stderr(8, &["lib/own.etcdrb"]);
+    fixture.runbook(&["exec", "a.plan", "--yes"]).assert_stderr(8, &["lib/own.etcdrb"]);
     assert_eq!(fixture.read_file("h1.note"), None);
 
     fixture.write_library(LIBRARY);
@@ -250,11 +205,7 @@ fn saved_plans_of_shipped_runbooks_include_their_library() {
     let plan = fixture.read_file("a.plan").unwrap();
     assert!(plan.contains("embedded:lib/members.etcdrb"), "{plan}");
     let output = fixture.runbook(&["exec", "a.plan", "-C"]);
-    assert!(
-        !output.stderr.contains("sha256"),
-        "no source has changed: {}",
-        output.stderr
-    );
+    assert!(!output.stderr.contains("sha256"), "no source has changed: {}", output.stderr);
 }
 
 #[test]
@@ -265,26 +216,13 @@ fn arguments_with_defaults_can_be_left_out() {
     let library = LIBRARY.replace("text: string", "text: enum(plain, hosts) = hosts");
     let library = library.replace("note(", "line(");
     sandbox.write("lib/own.etcdrb", library.as_bytes());
-    let runbook = RUNBOOK.replace(
-        "note(hosts, \"first\")",
-        "line(hosts)\n  line(hosts, plain)",
-    );
+    let runbook = RUNBOOK.replace("note(hosts, \"first\")", "line(hosts)\n  line(hosts, plain)");
     sandbox.write("own.etcdrb", runbook.as_bytes());
-    let plan = sandbox
-        .runbook(&["plan", "own.etcdrb", "-i", "web.inv"])
-        .stdout;
-    assert!(
-        plan.contains("Write hosts") && plan.contains("Write plain"),
-        "{plan}"
-    );
-    sandbox
-        .runbook(&["fmt", "lib/own.etcdrb"])
-        .assert_stderr(0, &[]);
+    let plan = sandbox.runbook(&["plan", "own.etcdrb", "-i", "web.inv"]).stdout;
+    assert!(plan.contains("Write hosts") && plan.contains("Write plain"), "{plan}");
+    sandbox.runbook(&["fmt", "lib/own.etcdrb"]).assert_stderr(0, &[]);
     let formatted = fs::read_to_string(sandbox.path().join("lib/own.etcdrb")).unwrap();
-    assert!(
-        formatted.contains("enum(plain, hosts) = hosts)"),
-        "{formatted}"
-    );
+    assert!(formatted.contains("enum(plain, hosts) = hosts)"), "{formatted}");
 
     for (parameters, message) in [
         ("text: int = \"x\"", "expected"),

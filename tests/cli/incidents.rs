@@ -47,11 +47,7 @@ fn expire_all(cluster: &LocalCluster) {
         expire(&pki, &layout.server(&name), CertificateUsage::Server, &name);
         expire(&pki, &layout.peer(&name), CertificateUsage::Peer, &name);
         for file in ["server.crt", "server.key", "peer.crt", "peer.key"] {
-            fs::copy(
-                pki.join(&name).join(file),
-                root.join(format!("e{n}/pki/{file}")),
-            )
-            .unwrap();
+            fs::copy(pki.join(&name).join(file), root.join(format!("e{n}/pki/{file}"))).unwrap();
         }
     }
 }
@@ -109,23 +105,12 @@ fn renews_expired_certificates() {
     expire_all(&cluster);
     cluster.kill(2);
     cluster.succeeds(&rotate);
-    assert_eq!(
-        cluster.etcdctl(&["get", "key", "--print-value-only"]),
-        "kept\n"
-    );
-    assert_eq!(
-        (pids()[0].clone(), pids()[2].clone()),
-        (before[0].clone(), before[2].clone())
-    );
+    assert_eq!(cluster.etcdctl(&["get", "key", "--print-value-only"]), "kept\n");
+    assert_eq!((pids()[0].clone(), pids()[2].clone()), (before[0].clone(), before[2].clone()));
 
     // Only the client certificate of this machine has expired.
     let pki = cluster.sandbox.path().join("pki");
-    expire(
-        &pki,
-        &Layout::new(&pki).client(),
-        CertificateUsage::Client,
-        "root",
-    );
+    expire(&pki, &Layout::new(&pki).client(), CertificateUsage::Client, "root");
     let output = cluster.succeeds(&rotate);
     let why = "client certificate of the control node expired on 20";
     assert!(format!("{}{}", output.stdout, output.stderr).contains(why));
@@ -172,12 +157,7 @@ fn restores_a_copied_database_with_an_override() {
     let restore = [&restore[..], &["snapshot=copy.db"]].concat();
     let refused = cluster.sandbox.runbook(&restore);
     refused.assert_stderr(10, &["copied database file", "--override without-hash"]);
-    let may = [
-        "--override",
-        "without-hash",
-        "--reason",
-        "nothing else is left",
-    ];
+    let may = ["--override", "without-hash", "--reason", "nothing else is left"];
     cluster.succeeds(&[&restore[..], &may].concat());
     let value = cluster.etcdctl(&["get", "key", "--print-value-only"]);
     assert_eq!(value, "kept\n");
@@ -230,11 +210,7 @@ fn keeps_settings_of_other_tools() {
 #[test]
 fn rollback_starts_a_member_that_a_bad_setting_stopped() {
     let cluster = LocalCluster::new(3, 3);
-    write_inventory(
-        &cluster,
-        "bad.inv",
-        r#"etcd_extra={"ETCD_HEARTBEAT_INTERVAL": "abc"}"#,
-    );
+    write_inventory(&cluster, "bad.inv", r#"etcd_extra={"ETCD_HEARTBEAT_INTERVAL": "abc"}"#);
     let patience = ["-e", "patience=10s"];
     let quota = ["exec", "set-quota", "-i", "bad.inv", "--yes"];
     let failed = cluster.sandbox.runbook(&[&quota[..], &patience].concat());
@@ -265,10 +241,7 @@ fn status_says_what_to_do_about_a_mistyped_peer_url() {
     let member = format!("member={id}");
     let advice = format!("remove the member with `runbook exec scale-down.etcdrb -e {member}`");
     let text = status();
-    assert!(
-        text.contains(&advice) && !text.contains("etcd_name"),
-        "{text}"
-    );
+    assert!(text.contains(&advice) && !text.contains("etcd_name"), "{text}");
     cluster.succeeds(&["exec", "scale-down.etcdrb", "-e", &member, "-yi", "3.inv"]);
     assert!(!cluster.etcdctl(&["member", "list"]).contains(id));
 

@@ -15,14 +15,8 @@ const PASSWORD: [&str; 2] = ["correct-horse", "Y29ycmVjdC1ob3JzZQ"];
 
 /// Writes `k8s.db.gz` and `keys.yaml`.
 pub fn write_fixture(sandbox: &Sandbox) {
-    let dir = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../tests/fixtures/kubernetes"
-    );
-    for (from, to) in [
-        ("deleted.db.gz", "k8s.db.gz"),
-        ("encryption.yaml", "keys.yaml"),
-    ] {
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/kubernetes");
+    for (from, to) in [("deleted.db.gz", "k8s.db.gz"), ("encryption.yaml", "keys.yaml")] {
         sandbox.write(to, &fs::read(format!("{dir}/{from}")).unwrap());
     }
 }
@@ -31,10 +25,7 @@ pub fn write_fixture(sandbox: &Sandbox) {
 fn sandbox() -> (Sandbox, i64) {
     let sandbox = Sandbox::new();
     write_fixture(&sandbox);
-    let log = stdout(
-        &sandbox,
-        "keys log /registry/namespaces/shop --from k8s.db.gz --format json",
-    );
+    let log = stdout(&sandbox, "keys log /registry/namespaces/shop --from k8s.db.gz --format json");
     let log: Value = serde_json::from_str(&log).unwrap();
     (sandbox, log[1]["mod_revision"].as_i64().unwrap() - 1)
 }
@@ -52,12 +43,7 @@ fn decrypts_with_each_provider_and_names_the_key_that_is_missing() {
     ] {
         let get = format!("keys get /registry/{key} --revision {before} --from k8s.db.gz");
         let with = |file| run(&sandbox, &format!("{get} --encryption-config {file}"));
-        assert!(
-            with("keys.yaml")
-                .stdout
-                .contains(&format!("\nkind: {kind}\n")),
-            "{key}"
-        );
+        assert!(with("keys.yaml").stdout.contains(&format!("\nkind: {kind}\n")), "{key}");
         let name = format!("{provider} key `key1`");
         run(&sandbox, &get).assert_stderr(10, &[&name, "--encryption-config FILE"]);
         with("renamed.yaml").assert_stderr(10, &[&name, "the configuration lacks"]);
@@ -76,14 +62,8 @@ fn secrets_are_only_shown_on_request() {
     for command in [&get, &diff] {
         for format in ["", " --format json"] {
             let hidden = stdout(&sandbox, &format!("{command}{format}"));
-            assert!(
-                hidden.contains("(hidden)") && !has_password(&hidden),
-                "{hidden}"
-            );
-            assert!(has_password(&stdout(
-                &sandbox,
-                &format!("{command}{format} --show-secrets")
-            )));
+            assert!(hidden.contains("(hidden)") && !has_password(&hidden), "{hidden}");
+            assert!(has_password(&stdout(&sandbox, &format!("{command}{format} --show-secrets"))));
         }
     }
     let raw = run(&sandbox, &format!("{get} --format raw"));
@@ -96,17 +76,10 @@ fn finds_the_namespace_of_encrypted_objects_without_their_key() {
     let (sandbox, before) = sandbox();
     let list = format!("keys list --namespace shop --revision {before}");
     let listed = stdout(&sandbox, &format!("{list} {SOURCE}"));
-    for key in [
-        "namespaces/shop",
-        "secrets/shop/db",
-        "example.com/widgets/shop/big",
-    ] {
+    for key in ["namespaces/shop", "secrets/shop/db", "example.com/widgets/shop/big"] {
         assert!(listed.contains(&format!(" /registry/{key}\n")), "{listed}");
     }
-    assert_eq!(
-        stdout(&sandbox, &format!("{list} --from k8s.db.gz")),
-        listed
-    );
+    assert_eq!(stdout(&sandbox, &format!("{list} --from k8s.db.gz")), listed);
 }
 
 #[test]
@@ -117,40 +90,20 @@ fn exports_a_namespace_as_it_was_before_its_deletion() {
     export(&format!("{SOURCE} --revision {}", before + 1)).assert_stderr(10, &["is being deleted"]);
     export("--from k8s.db.gz --before-deletion")
         .assert_stderr(10, &["--encryption-config", "--skip-unreadable"]);
-    let other = run(
-        &sandbox,
-        &format!("keys export -n default -o shop --before-deletion {SOURCE}"),
-    );
+    let other =
+        run(&sandbox, &format!("keys export -n default -o shop --before-deletion {SOURCE}"));
     other.assert_stderr(10, &["it wasn't deleted"]);
 
     let output = export(&format!("{SOURCE} --before-deletion"));
-    output.assert_stderr(
-        0,
-        &[
-            &format!("as of revision {before}"),
-            "ConfigMap/kube-root-ca.crt",
-        ],
-    );
+    output.assert_stderr(0, &[&format!("as of revision {before}"), "ConfigMap/kube-root-ca.crt"]);
     let root = format!("{}/shop/", sandbox.path().display());
     let mut names = String::new();
     for (path, content) in sandbox.tree() {
-        if let Some(name) = path
-            .strip_prefix(&root)
-            .filter(|name| *name != ".gitignore")
-        {
-            assert_eq!(
-                fs::metadata(&path).unwrap().permissions().mode() & 0o077,
-                0,
-                "{path}"
-            );
+        if let Some(name) = path.strip_prefix(&root).filter(|name| *name != ".gitignore") {
+            assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o077, 0, "{path}");
             let text = String::from_utf8(content).unwrap();
-            let old = [
-                "\n  uid:",
-                "\nstatus:",
-                "ownerReferences:",
-                "controller-uid",
-                "bind-completed",
-            ];
+            let old =
+                ["\n  uid:", "\nstatus:", "ownerReferences:", "controller-uid", "bind-completed"];
             assert!(!old.iter().any(|old| text.contains(old)), "{path}: {text}");
             names += &format!("{name}\n");
         }

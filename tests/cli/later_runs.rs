@@ -39,9 +39,8 @@ fn follow(fixture: &Fixture, screen: &str) {
     let line = screen
         .lines()
         .rfind(|line| line.contains("runbook exec ") && line.contains("second.etcdrb"));
-    let (_, words) = line
-        .and_then(|line| line.split_once("runbook "))
-        .unwrap_or_else(|| panic!("{screen}"));
+    let (_, words) =
+        line.and_then(|line| line.split_once("runbook ")).unwrap_or_else(|| panic!("{screen}"));
     let words = shlex::split(words).unwrap();
     let words: Vec<_> = words.iter().map(String::as_str).collect();
     fixture.sandbox.runbook(&words).assert_stderr(0, &[]);
@@ -66,9 +65,7 @@ fn the_second_run_gets_an_output_of_the_first() {
 fn a_declined_prompt_leaves_the_command() {
     let fixture = two_runbooks("", "confirm \"Write the word?\"");
 
-    let mut terminal = fixture
-        .sandbox
-        .on_terminal(&[], &["exec", "own.etcdrb", "-i", "web.inv"]);
+    let mut terminal = fixture.sandbox.on_terminal(&[], &["exec", "own.etcdrb", "-i", "web.inv"]);
     // Each run asks once.
     terminal.wait_for("(y/N) ");
     terminal.type_line("y");
@@ -175,13 +172,9 @@ fn a_resumed_cleanup_does_not_repeat_the_later_runs() {
 #[test]
 fn a_saved_plan_prints_the_next_command() {
     let fixture = two_runbooks("", "");
-    fixture
-        .own("plan", &["-o", "saved.plan"])
-        .assert_stderr(0, &[]);
+    fixture.own("plan", &["-o", "saved.plan"]).assert_stderr(0, &[]);
 
-    let run = fixture
-        .sandbox
-        .runbook(&["exec", "saved.plan", "-i", "web.inv", "--yes"]);
+    let run = fixture.sandbox.runbook(&["exec", "saved.plan", "-i", "web.inv", "--yes"]);
 
     run.assert_stderr(3, &[]);
     assert_eq!(fixture.text_of("log"), "first\n");
@@ -198,10 +191,7 @@ fn a_caller_gets_the_runs_that_are_left() {
     assert_eq!(run.code, 3, "{}", run.stderr);
     let last: serde_json::Value = serde_json::from_str(run.stdout.lines().last().unwrap()).unwrap();
     fixture.sandbox.write("go", b"");
-    follow(
-        &fixture,
-        last["exit"]["then"][0]["command"].as_str().unwrap(),
-    );
+    follow(&fixture, last["exit"]["then"][0]["command"].as_str().unwrap());
     assert_eq!(fixture.text_of("log"), BOTH);
 }
 
@@ -237,33 +227,18 @@ fn a_hook_surrounds_each_run() {
 
     fixture.own("exec", &["--yes"]).assert_stderr(0, &[]);
 
-    assert_eq!(
-        fixture.text_of("log"),
-        "begin\nfirst\nend\nbegin\nit is $new\nend\n"
-    );
+    assert_eq!(fixture.text_of("log"), "begin\nfirst\nend\nbegin\nit is $new\nend\n");
 }
 
 #[test]
 fn a_removed_hook_is_in_the_plan_and_in_the_journal() {
     const WARNING: &str = "skips the hooks in";
     let fixture = with_hook();
-    assert!(
-        !fixture
-            .own("plan", &["--format", "json"])
-            .stdout
-            .contains(WARNING)
-    );
+    assert!(!fixture.own("plan", &["--format", "json"]).stdout.contains(WARNING));
 
     let plan = fixture.own("plan", &["--format", "json", "-e", "etcd_hooks="]);
-    assert!(
-        plan.stdout.contains(WARNING),
-        "{}{}",
-        plan.stdout,
-        plan.stderr
-    );
-    fixture
-        .own("exec", &["--yes", "-e", "etcd_hooks="])
-        .assert_stderr(0, &[]);
+    assert!(plan.stdout.contains(WARNING), "{}{}", plan.stdout, plan.stderr);
+    fixture.own("exec", &["--yes", "-e", "etcd_hooks="]).assert_stderr(0, &[]);
 
     assert_eq!(fixture.text_of("log"), BOTH);
     let files = fixture.sandbox.tree().into_values();
@@ -301,28 +276,20 @@ fn a_fleet_prints_the_next_command_of_each_cluster() {
     }
 
     // Now the clusters have nothing else to do.
-    let runbook = runbook.replace(
-        "run \"deploy.etcdrb\"",
-        "require cluster-healthy(group(etcd))",
-    );
+    let runbook = runbook.replace("run \"deploy.etcdrb\"", "require cluster-healthy(group(etcd))");
     fleet.sandbox().write("first.etcdrb", runbook.as_bytes());
     let run = fleet.all(&["exec", "first.etcdrb", "--yes"]);
     run.assert_stderr(3, &[]);
     for line in run.stderr.lines() {
-        if let Some(words) = line
-            .strip_prefix("next: runbook ")
-            .or(line.strip_prefix("then: runbook "))
+        if let Some(words) =
+            line.strip_prefix("next: runbook ").or(line.strip_prefix("then: runbook "))
         {
             let words = shlex::split(words).unwrap();
             fleet.succeeds(&words.iter().map(String::as_str).collect::<Vec<_>>());
         }
     }
     for name in &fleet.names {
-        assert!(
-            fleet.sandbox().path().join(format!("{name}.db")).exists(),
-            "{}",
-            run.stderr
-        );
+        assert!(fleet.sandbox().path().join(format!("{name}.db")).exists(), "{}", run.stderr);
     }
 }
 
@@ -413,13 +380,8 @@ fn a_later_run_with_an_inherited_secret_is_resumed() {
     fixture.sandbox.write("go", b"");
 
     let resume = ["resume", "last", "--yes"];
-    fixture
-        .sandbox
-        .runbook(&resume)
-        .assert_stderr(64, &["-e key"]);
-    let resumed = fixture
-        .sandbox
-        .runbook(&[&resume[..], &["-e", &given]].concat());
+    fixture.sandbox.runbook(&resume).assert_stderr(64, &["-e key"]);
+    let resumed = fixture.sandbox.runbook(&[&resume[..], &["-e", &given]].concat());
 
     resumed.assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("log"), BOTH);
@@ -433,9 +395,7 @@ fn the_command_after_a_saved_plan_masks_the_secret_that_the_inventory_uses() {
     let plan = fixture.own("plan", &["-o", "saved.plan", "-e", &given]);
     plan.assert_stderr(0, &[]);
 
-    let run = fixture
-        .sandbox
-        .runbook(&["exec", "saved.plan", "--yes", "-e", &given]);
+    let run = fixture.sandbox.runbook(&["exec", "saved.plan", "--yes", "-e", &given]);
 
     run.assert_stderr(3, &[]);
     assert_hidden(&fixture, &run);
@@ -488,10 +448,7 @@ fn a_url_with_a_password_needs_a_secret_parameter() {
     let url = format!("https://ann:{WORD}@chat.example");
     let fixture = two_runbooks("", lines);
 
-    let run = fixture.own(
-        "exec",
-        &["--yes", "--format", "jsonl", "-e", &format!("hook={url}")],
-    );
+    let run = fixture.own("exec", &["--yes", "--format", "jsonl", "-e", &format!("hook={url}")]);
 
     run.assert_stderr(10, &["`hook` has a URL with a password"]);
     assert!(!fixture.has_file("log"));

@@ -41,10 +41,7 @@ fn a_huge_file_is_refused_without_being_read() {
         (&["check", "huge.etcdrb"], "larger than 16 MiB"),
         (&["fmt", "huge.etcdrb"], "larger than 16 MiB"),
         (&["exec", "huge.plan"], "larger than 256 MiB"),
-        (
-            &[&PLAN[..], &["-e", "@huge.json"]].concat(),
-            "larger than 64 MiB",
-        ),
+        (&[&PLAN[..], &["-e", "@huge.json"]].concat(), "larger than 64 MiB"),
         (&["snapshot", "verify", "huge"], "more than the limit"),
     ];
     for (command, error) in cases {
@@ -89,15 +86,10 @@ fn what_a_small_input_expands_to_is_limited() {
 
     let ranges = (0..200).map(|n| format!("rack{n}node[0:99998]\n"));
     sandbox.write("ranges", String::from_iter(ranges).as_bytes());
-    sandbox
-        .runbook(&["inventory", "list", "-i", "ranges"])
-        .assert_stderr(10, &["hosts"]);
+    sandbox.runbook(&["inventory", "list", "-i", "ranges"]).assert_stderr(10, &["hosts"]);
 
     let script = "head -c 100M /dev/zero | gzip -1 >zeros.db.gz";
-    let packed = Command::new("sh")
-        .args(["-c", script])
-        .current_dir(sandbox.path())
-        .status();
+    let packed = Command::new("sh").args(["-c", script]).current_dir(sandbox.path()).status();
     assert!(packed.unwrap().success());
     let refused = sandbox.runbook(&["snapshot", "verify", "zeros.db.gz"]);
     refused.assert_stderr(10, &["isn't a snapshot"]);
@@ -107,20 +99,12 @@ fn what_a_small_input_expands_to_is_limited() {
 fn a_long_template_expression_is_refused() {
     let sandbox = sandbox(r#"step "Write" on servers { template "page.j2" to "/nonexistent" }"#);
     let cases = [
-        (
-            format!("{{% if a %}}{}{{% endif %}}", "{% elif a %}".repeat(20_000)),
-            "100 branches",
-        ),
-        (
-            format!("{{{{ 1{} }}}}", " + 1".repeat(20_000)),
-            "300 operators",
-        ),
+        (format!("{{% if a %}}{}{{% endif %}}", "{% elif a %}".repeat(20_000)), "100 branches"),
+        (format!("{{{{ 1{} }}}}", " + 1".repeat(20_000)), "300 operators"),
     ];
     for (template, error) in cases {
         sandbox.write("templates/page.j2", template.as_bytes());
-        sandbox
-            .runbook(&["check", "own.etcdrb"])
-            .assert_stderr(10, &[error]);
+        sandbox.runbook(&["check", "own.etcdrb"]).assert_stderr(10, &[error]);
     }
 }
 
@@ -147,10 +131,7 @@ fn a_long_loop_is_refused() {
 #[test]
 fn the_texts_of_a_plan_are_limited_together() {
     let names: Vec<_> = (0..40).map(|n| format!("n{n}")).collect();
-    for verb in [
-        r#"template "page.j2" to "/nonexistent/{name}""#,
-        r#"print "{name}{text}""#,
-    ] {
+    for verb in [r#"template "page.j2" to "/nonexistent/{name}""#, r#"print "{name}{text}""#] {
         let mut lets = "let a0 = \"0123456789\"\n".to_owned();
         for n in 1..=20 {
             writeln!(lets, "let a{n} = \"{{a{0}}}{{a{0}}}\"", n - 1).unwrap();
@@ -182,21 +163,11 @@ fn the_simulated_members_are_limited_in_any_group() {
 
 #[test]
 fn a_newline_in_a_value_starts_no_line_of_a_plan() {
-    let sandbox = sandbox(&format!(
-        "param text: string \"Any.\"\n{}",
-        STEP.replace("Nothing", "{text}")
-    ));
+    let sandbox =
+        sandbox(&format!("param text: string \"Any.\"\n{}", STEP.replace("Nothing", "{text}")));
     let planned = sandbox.runbook(&[&PLAN[..], &["-e", "text=x\n 2. Marker"]].concat());
-    assert!(
-        planned.stdout.contains("x\\n 2. Marker"),
-        "{}",
-        planned.stdout
-    );
-    assert!(
-        !planned.stdout.contains("\n 2. Marker"),
-        "{}",
-        planned.stdout
-    );
+    assert!(planned.stdout.contains("x\\n 2. Marker"), "{}", planned.stdout);
+    assert!(!planned.stdout.contains("\n 2. Marker"), "{}", planned.stdout);
 }
 
 #[test]
@@ -210,11 +181,7 @@ fn a_refusal_is_short_whatever_it_is_about() {
         (&["inventory", "list", "-i", "dump.json"], "dump.json:1:"),
     ] {
         let refused = sandbox.runbook(command);
-        assert!(
-            refused.stderr.len() < 5_000,
-            "{command:?}: {}",
-            refused.stderr.len()
-        );
+        assert!(refused.stderr.len() < 5_000, "{command:?}: {}", refused.stderr.len());
         refused.assert_stderr(10, &[place]);
     }
 }
@@ -225,31 +192,17 @@ fn aliases_count_with_their_text_and_their_depth() {
     for (count, uses, error) in [(6, 9, "16 MiB"), (200, 1, "nested too deeply")] {
         let mut text = format!("a0: &a0 {}\n", "x".repeat(20_000));
         for n in 0..count {
-            writeln!(
-                text,
-                "a{0}: &a{0} [{1}]",
-                n + 1,
-                format!("*a{n},").repeat(uses)
-            )
-            .unwrap();
+            writeln!(text, "a{0}: &a{0} [{1}]", n + 1, format!("*a{n},").repeat(uses)).unwrap();
         }
         sandbox.write("group_vars/all", text.as_bytes());
-        sandbox
-            .runbook(&["vars", "etcd1", "-i", "local.inv"])
-            .assert_stderr(10, &[error]);
+        sandbox.runbook(&["vars", "etcd1", "-i", "local.inv"]).assert_stderr(10, &[error]);
     }
 }
 
 #[test]
 fn values_that_are_made_from_each_other_share_a_budget() {
     let chain = |keyword: &str, first: &str, next: &str, count: usize| {
-        let line = |n| {
-            format!(
-                "{keyword} a{} = {}\n",
-                n + 1,
-                next.replace('X', &format!("a{n}"))
-            )
-        };
+        let line = |n| format!("{keyword} a{} = {}\n", n + 1, next.replace('X', &format!("a{n}")));
         let step = match keyword {
             "let" => STEP.replace("true", &format!("echo {{a{count}}}")),
             _ => STEP.replace("servers", &format!("a{count}")),
@@ -260,11 +213,6 @@ fn values_that_are_made_from_each_other_share_a_budget() {
     chain("let", "host.cores", "X + X", 40).assert_stderr(0, &[]);
     chain("target", "servers", "X union X", 60).assert_stderr(0, &[]);
     chain("let", "host.cores", "X + 1", 400).assert_stderr(10, &["300 operations"]);
-    chain(
-        "let",
-        &format!("\"{}\"", "x".repeat(300_000)),
-        "\"{X}\"",
-        400,
-    )
-    .assert_stderr(10, &["128 MiB"]);
+    chain("let", &format!("\"{}\"", "x".repeat(300_000)), "\"{X}\"", 400)
+        .assert_stderr(10, &["128 MiB"]);
 }

@@ -37,9 +37,7 @@ impl LocalCluster {
 
     pub fn without_inventories(hosts: usize) -> Self {
         let sandbox = Sandbox::new();
-        let ports = (0..hosts)
-            .map(|_| (free_port("127.0.0.1"), free_port("127.0.0.1")))
-            .collect();
+        let ports = (0..hosts).map(|_| (free_port("127.0.0.1"), free_port("127.0.0.1"))).collect();
         Self { sandbox, ports }
     }
 
@@ -151,17 +149,12 @@ impl LocalCluster {
 
     /// Makes another member the leader.
     pub fn move_leader(&self) {
-        let urls = self
-            .ports
-            .iter()
-            .map(|(port, _)| format!("https://127.0.0.1:{port}"));
+        let urls = self.ports.iter().map(|(port, _)| format!("https://127.0.0.1:{port}"));
         let all = format!("--endpoints={}", urls.collect::<Vec<_>>().join(","));
         let statuses = self.etcdctl(&[&all, "endpoint", "status", "-w", "json"]);
         let statuses: Vec<serde_json::Value> = serde_json::from_str(&statuses).unwrap();
         let leader = &statuses[0]["Status"]["leader"];
-        let mut ids = statuses
-            .iter()
-            .map(|one| &one["Status"]["header"]["member_id"]);
+        let mut ids = statuses.iter().map(|one| &one["Status"]["header"]["member_id"]);
         let follower = ids.find(|id| *id != leader).unwrap().as_u64().unwrap();
         self.etcdctl(&[&all, "move-leader", &format!("{follower:x}")]);
     }
@@ -184,10 +177,7 @@ impl LocalCluster {
     pub fn assert_refuses(&self, code: i32, words: &[&str], messages: &[&str]) {
         let state = || {
             let is_own = |path: &str| path.ends_with(".conf") || path.ends_with("data/");
-            (
-                self.sandbox.tree_where(is_own),
-                self.etcdctl(&["member", "list"]),
-            )
+            (self.sandbox.tree_where(is_own), self.etcdctl(&["member", "list"]))
         };
         let before = state();
         let output = self.sandbox.runbook(words);
@@ -219,9 +209,7 @@ impl LocalCluster {
         // By now, another process may have this ID.
         let environment = fs::read(format!("/proc/{pid}/environ")).ok()?;
         let dir = self.sandbox.path().display().to_string();
-        String::from_utf8_lossy(&environment)
-            .contains(&dir)
-            .then_some(pid)
+        String::from_utf8_lossy(&environment).contains(&dir).then_some(pid)
     }
 }
 

@@ -26,30 +26,14 @@ fn writes_files_once() {
     let sandbox = Sandbox::new();
     let output = sandbox.runbook(&MONITOR);
     assert_eq!(output.code, 0, "{}", output.stderr);
-    assert_eq!(
-        output.stdout.matches("new ").count(),
-        3,
-        "{}",
-        output.stdout
-    );
+    assert_eq!(output.stdout.matches("new ").count(), 3, "{}", output.stdout);
     let before = without_cache(&sandbox);
     for name in FILES {
         assert!(sandbox.path().join("mon").join(name).is_file());
-        assert!(
-            !sandbox
-                .path()
-                .join("mon")
-                .join(format!(".{name}.part"))
-                .exists()
-        );
+        assert!(!sandbox.path().join("mon").join(format!(".{name}.part")).exists());
     }
     let again = sandbox.runbook(&MONITOR);
-    assert_eq!(
-        again.stdout.matches("unchanged").count(),
-        3,
-        "{}",
-        again.stdout
-    );
+    assert_eq!(again.stdout.matches("unchanged").count(), 3, "{}", again.stdout);
     assert_eq!(without_cache(&sandbox), before);
     // The command that an alert suggests works without changes.
     let rules = fs::read_to_string(sandbox.path().join("mon/etcd.rules.yml")).unwrap();
@@ -62,28 +46,16 @@ fn dry_run_only_shows_what_would_change() {
     let sandbox = Sandbox::new();
     let before = sandbox.tree();
     let output = sandbox.runbook(&with(&["-C"]));
-    assert_eq!(
-        (output.code, sandbox.tree()),
-        (0, before),
-        "{}",
-        output.stderr
-    );
+    assert_eq!((output.code, sandbox.tree()), (0, before), "{}", output.stderr);
     assert_eq!(sandbox.runbook(&MONITOR).code, 0);
     let before = without_cache(&sandbox);
     let output = sandbox.runbook(&with(&["-C", "-D", "--interval", "30s"]));
     assert!(
-        output
-            .stdout
-            .contains("-  scrape_interval: 15s\n+  scrape_interval: 30s"),
+        output.stdout.contains("-  scrape_interval: 15s\n+  scrape_interval: 30s"),
         "{}",
         output.stdout
     );
-    assert_eq!(
-        output.stdout.matches("unchanged").count(),
-        2,
-        "{}",
-        output.stdout
-    );
+    assert_eq!(output.stdout.matches("unchanged").count(), 2, "{}", output.stdout);
     assert_eq!(without_cache(&sandbox), before);
 }
 
@@ -93,14 +65,8 @@ fn keeps_files_of_others() {
     fs::create_dir(sandbox.path().join("mon")).unwrap();
     sandbox.write("mon/etcd.rules.yml", b"groups: []\n");
     let before = sandbox.tree();
-    sandbox
-        .runbook(&MONITOR)
-        .assert_stderr(10, &["etcd.rules.yml", "--force"]);
-    assert_eq!(
-        sandbox.tree(),
-        before,
-        "nothing is written if one file is refused"
-    );
+    sandbox.runbook(&MONITOR).assert_stderr(10, &["etcd.rules.yml", "--force"]);
+    assert_eq!(sandbox.tree(), before, "nothing is written if one file is refused");
     assert_eq!(sandbox.runbook(&with(&["--force"])).code, 0);
     // It may overwrite its own files.
     assert_eq!(sandbox.runbook(&with(&["--interval", "1m"])).code, 0);
@@ -109,27 +75,13 @@ fn keeps_files_of_others() {
 #[test]
 fn reports_bad_input() {
     let sandbox = Sandbox::new();
-    sandbox
-        .runbook(&with(&["--interval", "soon"]))
-        .assert_stderr(64, &["--interval soon", "15s"]);
-    for (interval, why) in [
-        ("10m", "too long"),
-        ("61s", "too long"),
-        ("5ms", "too short"),
-    ] {
-        sandbox
-            .runbook(&with(&["--interval", interval]))
-            .assert_stderr(64, &[why, "`1m`"]);
+    sandbox.runbook(&with(&["--interval", "soon"])).assert_stderr(64, &["--interval soon", "15s"]);
+    for (interval, why) in [("10m", "too long"), ("61s", "too long"), ("5ms", "too short")] {
+        sandbox.runbook(&with(&["--interval", interval])).assert_stderr(64, &[why, "`1m`"]);
     }
-    sandbox
-        .runbook(&with(&["--group", "etc"]))
-        .assert_stderr(10, &["no group `etc`", "etcd"]);
-    sandbox
-        .runbook(&with(&["-l", "nobody"]))
-        .assert_stderr(10, &["nobody"]);
-    sandbox
-        .runbook(&["monitor", "--out", "mon"])
-        .assert_stderr(64, &["-i prod.inv"]);
+    sandbox.runbook(&with(&["--group", "etc"])).assert_stderr(10, &["no group `etc`", "etcd"]);
+    sandbox.runbook(&with(&["-l", "nobody"])).assert_stderr(10, &["nobody"]);
+    sandbox.runbook(&["monitor", "--out", "mon"]).assert_stderr(64, &["-i prod.inv"]);
     sandbox.write("empty.inv", b"[etcd]\n[other]\nh1\n");
     sandbox
         .runbook(&["monitor", "-i", "empty.inv", "--out", "mon"])
@@ -195,11 +147,7 @@ fn prometheus_status_works_without_running_members() {
         "runbook_etcd_has_quorum{cluster=\"etcd\"} 0".to_owned(),
         "runbook_etcd_member_up{cluster=\"etcd\",member=\"etcd2\"} 0".to_owned(),
     ] {
-        assert!(
-            output.stdout.lines().any(|l| l == line),
-            "no `{line}` in {}",
-            output.stdout
-        );
+        assert!(output.stdout.lines().any(|l| l == line), "no `{line}` in {}", output.stdout);
     }
     assert_eq!(output.stdout.matches("certificate=\"ca\"").count(), 3);
     sandbox.write("out.prom", output.stdout.as_bytes());
@@ -218,9 +166,7 @@ fn timer_in_the_guide_writes_complete_files() {
     // systemd joins lines that end with a backslash.
     let guide = fs::read_to_string(guide).unwrap().replace("\\\n", " ");
     let unit = guide.split("runbook-status@.service").nth(1).unwrap();
-    let line = unit
-        .lines()
-        .find_map(|l| l.strip_prefix("ExecStart=/bin/sh -c '"));
+    let line = unit.lines().find_map(|l| l.strip_prefix("ExecStart=/bin/sh -c '"));
     let command = line.and_then(|l| l.strip_suffix('\'')).unwrap();
     let bin = Path::new(env!("CARGO_BIN_EXE_runbook")).parent().unwrap();
     let text = sandbox.path().join("text");
@@ -228,10 +174,7 @@ fn timer_in_the_guide_writes_complete_files() {
     let run = |group: &str| {
         let status = crate::environment::isolated("/bin/sh")
             .args(["-c", command])
-            .env(
-                "PATH",
-                format!("{}:{}", bin.display(), crate::support::PATH),
-            )
+            .env("PATH", format!("{}:{}", bin.display(), crate::support::PATH))
             .env("HOME", sandbox.path())
             .env("TMPDIR", sandbox.path())
             .env("INVENTORY", sandbox.path().join("local.inv"))
@@ -246,10 +189,7 @@ fn timer_in_the_guide_writes_complete_files() {
     assert!(run("etcd"));
     let file = text.join("runbook-etcd.prom");
     let written = fs::read_to_string(&file).unwrap();
-    assert!(
-        written.contains("runbook_etcd_has_quorum{cluster=\"etcd\"} 0\n"),
-        "{written}"
-    );
+    assert!(written.contains("runbook_etcd_has_quorum{cluster=\"etcd\"} 0\n"), "{written}");
     assert!(!text.join(".etcd.part").exists());
     // If the status is unknown, the old file stays, so that its age shows the problem.
     sandbox.write("local.inv", b"[etcd\n");
@@ -281,13 +221,7 @@ ev1 ansible_connection=local etcd_address=127.0.0.2 etcd_service_manager=process
     let text = format!("{}{}", plan.stdout, plan.stderr);
     assert!(text.contains("ev1") && !text.contains("etcd1"), "{text}");
     let unknown = sandbox.runbook(&[&exec[..], &["--group", "event"]].concat());
-    unknown.assert_stderr(
-        10,
-        &[
-            "no group `event`",
-            "its groups are all, ungrouped, etcd, events",
-        ],
-    );
+    unknown.assert_stderr(10, &["no group `event`", "its groups are all, ungrouped, etcd, events"]);
 }
 
 #[test]

@@ -42,10 +42,7 @@ fn deploy_leads_to_scale_up_which_copies_the_binaries() {
     }
 
     let plan = screen(&cluster, 0, "exec scale-up -i 2.inv --dry-run");
-    assert!(
-        plan.contains(" from etcd1:/") && plan.contains("SHA-256"),
-        "{plan}"
-    );
+    assert!(plan.contains(" from etcd1:/") && plan.contains("SHA-256"), "{plan}");
     screen(&cluster, 0, "exec scale-up -i 2.inv --yes");
     assert_eq!(cluster.voters(), ["etcd1", "etcd2"]);
     let copy = cluster.sandbox.path().join("e2/bin/etcd");
@@ -84,23 +81,15 @@ fn deploy_says_how_to_install_etcd_and_installs_the_inventorys_version() {
         screen(&cluster, code, "exec deploy -i 1.inv --dry-run")
     };
     let refusal = deploy(3, "etcd_bin_dir=bin\n");
-    assert!(
-        refusal.contains("`etcd_install=archive` and `etcd_archive="),
-        "{refusal}"
-    );
+    assert!(refusal.contains("`etcd_install=archive` and `etcd_archive="), "{refusal}");
 
     let mut sums = Vec::new();
     for version in ["3.5.16", "3.5.36"] {
         let name = format!("etcd-v{version}.tar.gz");
         cluster.sandbox.write(&format!("releases/{name}"), b"etcd");
-        sums.push(format!(
-            "{}  {name}\n",
-            runbook_model::facts::sha256(b"etcd")
-        ));
+        sums.push(format!("{}  {name}\n", runbook_model::facts::sha256(b"etcd")));
     }
-    cluster
-        .sandbox
-        .write("releases/SHA256SUMS", sums.concat().as_bytes());
+    cluster.sandbox.write("releases/SHA256SUMS", sums.concat().as_bytes());
     let archives = "etcd_install=archive\netcd_archive=releases\n";
     for (code, version, expected) in [
         (0, "", "-> 3.5.36"),

@@ -57,11 +57,7 @@ fn offline(sandbox: &Sandbox, runbook: &str, args: &[&str]) -> CommandOutput {
 
 fn json(sandbox: &Sandbox, runbook: &str, args: &[&str]) -> Json {
     let output = offline(sandbox, runbook, &[args, &["--format", "json"]].concat());
-    assert_eq!(
-        output.code, 0,
-        "{runbook}: {}{}",
-        output.stdout, output.stderr
-    );
+    assert_eq!(output.code, 0, "{runbook}: {}{}", output.stdout, output.stderr);
     serde_json::from_str(&output.stdout).unwrap()
 }
 
@@ -76,9 +72,7 @@ fn files(sandbox: &Sandbox) -> BTreeSet<PathBuf> {
 
 /// The first size, count of keys, revision or checksum in a text.
 fn first_figure(text: &str) -> Option<String> {
-    let words: Vec<_> = text
-        .split(|c: char| c.is_whitespace() || ",;:()".contains(c))
-        .collect();
+    let words: Vec<_> = text.split(|c: char| c.is_whitespace() || ",;:()".contains(c)).collect();
     let is_number = |word: &str| word.starts_with(|c: char| c.is_ascii_digit());
     let found = words.windows(2).find(|pair| match pair {
         [_, word] if word.len() > 11 && word.chars().all(|c| c.is_ascii_hexdigit()) => true,
@@ -104,17 +98,9 @@ fn plans_every_shipped_runbook_from_the_state_that_it_is_meant_for() {
     let before = files(&sandbox);
     let mut wrong = Vec::new();
     for (runbook, parameter, word) in SHIPPED {
-        let args: &[&str] = if parameter.is_empty() {
-            &[]
-        } else {
-            &["-e", parameter]
-        };
+        let args: &[&str] = if parameter.is_empty() { &[] } else { &["-e", parameter] };
         let output = offline(&sandbox, runbook, &[args, &["-v"]].concat());
-        let flat = output
-            .stdout
-            .split_whitespace()
-            .collect::<Vec<_>>()
-            .join(" ");
+        let flat = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
         let does = flat.rsplit_once(" Does ").map_or("", |(_, lines)| lines);
         let figure = first_figure(&flat);
         if output.code != 0
@@ -122,10 +108,7 @@ fn plans_every_shipped_runbook_from_the_state_that_it_is_meant_for() {
             || !does.contains(word)
             || figure.is_some()
         {
-            wrong.push(format!(
-                "{runbook} [{}]: {figure:?}, {does}{}",
-                output.code, output.stderr
-            ));
+            wrong.push(format!("{runbook} [{}]: {figure:?}, {does}{}", output.code, output.stderr));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -138,28 +121,13 @@ fn says_that_it_is_simulated_in_every_format() {
     for format in ["human", "markdown", "html"] {
         let planned = offline(&sandbox, "restore", &["--format", format]);
         assert!(planned.stdout.contains("no host was contacted"), "{format}");
-        assert!(
-            planned.stdout.contains("etcd is down on etcd2, etcd3"),
-            "{format}"
-        );
-        let words = [
-            "exec",
-            "restore.etcdrb",
-            "-i",
-            "prod.inv",
-            "-C",
-            "--offline",
-            "--format",
-            format,
-        ];
+        assert!(planned.stdout.contains("etcd is down on etcd2, etcd3"), "{format}");
+        let words =
+            ["exec", "restore.etcdrb", "-i", "prod.inv", "-C", "--offline", "--format", format];
         assert_eq!(sandbox.runbook(&words).stdout, planned.stdout);
     }
     let plan = json(&sandbox, "restore", &[]);
-    assert!(
-        plan["simulated"]["assumptions"][1]
-            .to_string()
-            .contains("etcd is down")
-    );
+    assert!(plan["simulated"]["assumptions"][1].to_string().contains("etcd is down"));
     assert_eq!(plan["impact"]["lost_keys"], Json::Null);
 }
 
@@ -176,24 +144,12 @@ fn given_changes_the_state() {
     let sandbox = sandbox();
     let refused = offline(&sandbox, "rolling-restart", &["--given", "etcd2 is down"]);
     assert_eq!(refused.code, 3, "{}", refused.stderr);
-    assert!(
-        refused.stdout.contains("REFUSED by cluster-healthy"),
-        "{}",
-        refused.stdout
-    );
+    assert!(refused.stdout.contains("REFUSED by cluster-healthy"), "{}", refused.stdout);
     // One member that is down replaces the lost quorum.
     let live = offline(&sandbox, "restore", &["--given", "etcd2 is down"]);
-    assert!(
-        live.stdout.contains("REFUSED by quorum-lost"),
-        "{}",
-        live.stdout
-    );
+    assert!(live.stdout.contains("REFUSED by quorum-lost"), "{}", live.stdout);
     let two = json(&sandbox, "scale-up", &["--given", "2 fresh hosts"]);
-    assert!(
-        line(&two, "does").starts_with("adds etcd2 and etcd3"),
-        "{}",
-        line(&two, "does")
-    );
+    assert!(line(&two, "does").starts_with("adds etcd2 and etcd3"), "{}", line(&two, "does"));
     offline(&sandbox, "restore", &["--given", "etcd9 is down"])
         .assert_stderr(10, &["etcd9", "etcd1, etcd2, etcd3"]);
 }
@@ -223,12 +179,8 @@ fn no_mistake_in_given_shows_a_secret() {
         r#"program "vault" prints canary"#,
         "var token = \"one\ncanary\"",
     ] {
-        let given = [
-            r#"param root_password = "canary""#,
-            mistake,
-            r#"file "/etc/x" = "canary""#,
-        ]
-        .map(|line| ["--given", line]);
+        let given = [r#"param root_password = "canary""#, mistake, r#"file "/etc/x" = "canary""#]
+            .map(|line| ["--given", line]);
         let output = offline(&sandbox, "enable-auth", &given.concat());
         output.assert_stderr(10, &["--given"]);
         assert!(!output.stderr.contains("canary"), "{}", output.stderr);
@@ -245,19 +197,14 @@ fn given_takes_the_inventorys_names() {
     sandbox.write("prod.inv", b"[etcd]\ndb[1:2].example.test\n127.0.0.3\n");
     let given = ["--given", "db2.example.test and 127.0.0.3 are down"];
     let plan = json(&sandbox, "start", &given);
-    assert_eq!(
-        line(&plan, "does"),
-        "starts etcd on 127.0.0.3, db2.example.test"
-    );
+    assert_eq!(line(&plan, "does"), "starts etcd on 127.0.0.3, db2.example.test");
 }
 
 #[test]
 fn a_move_to_new_hosts_names_the_endpoints_and_the_teams_own_steps() {
     let sandbox = Sandbox::new();
-    sandbox.write(
-        "prod.inv",
-        b"[old]\na[1:3]\n[new]\nb[1:3]\n[etcd:children]\nold\nnew\n[lb]\nlb1\n",
-    );
+    sandbox
+        .write("prod.inv", b"[old]\na[1:3]\n[new]\nb[1:3]\n[etcd:children]\nold\nnew\n[lb]\nlb1\n");
     let text = r#"runbook move {
       about "Moves the cluster."
       edition 1
@@ -276,10 +223,7 @@ fn a_move_to_new_hosts_names_the_endpoints_and_the_teams_own_steps() {
         does.contains("with b1, b2 and b3") && does.contains("restarts haproxy on lb1"),
         "{does}"
     );
-    assert!(
-        down.contains("all old ones go away (https://a1:2379, "),
-        "{down}"
-    );
+    assert!(down.contains("all old ones go away (https://a1:2379, "), "{down}");
 }
 
 #[test]
@@ -327,19 +271,10 @@ fn a_refusal_says_once_why_a_host_is_unreachable() {
 fn no_reachable_host_is_one_error() {
     let sandbox = sandbox();
     let request = ["scale-down.etcdrb", "-i", "prod.inv", "-e", "member=etcd2"];
-    for command in [
-        &["plan", "--format", "markdown"][..],
-        &["exec", "-C"],
-        &["exec", "--yes"],
-    ] {
+    for command in [&["plan", "--format", "markdown"][..], &["exec", "-C"], &["exec", "--yes"]] {
         let output = sandbox.runbook(&[command, &request].concat());
         output.assert_stderr(4, &["no host can be used", "--offline"]);
-        assert_eq!(
-            output.stderr.matches("Connection refused").count(),
-            1,
-            "{}",
-            output.stderr
-        );
+        assert_eq!(output.stderr.matches("Connection refused").count(), 1, "{}", output.stderr);
         if command.contains(&"markdown") {
             assert!(output.stdout.starts_with("## NO PLAN"), "{}", output.stdout);
         } else {
@@ -352,10 +287,7 @@ fn no_reachable_host_is_one_error() {
     assert!(line(&plan, "undo").starts_with("unknown"));
 
     let status = sandbox.runbook(&["status", "-i", "prod.inv"]).stdout;
-    assert!(
-        !status.contains("no certificate") && !status.contains("snapshot"),
-        "{status}"
-    );
+    assert!(!status.contains("no certificate") && !status.contains("snapshot"), "{status}");
     let restore = sandbox.runbook(&["exec", "restore.etcdrb", "-i", "prod.inv", "-C"]);
     restore.assert_stderr(10, &["there is no backup", "--offline"]);
 }
@@ -368,11 +300,9 @@ fn flat(text: &str) -> String {
 fn no_format_shows_a_made_up_name_or_a_step_that_changes_nothing() {
     let sandbox = sandbox();
     let mut wrong = Vec::new();
-    for (runbook, parameter) in [
-        ("recover-majority", ""),
-        ("restore", ""),
-        ("scale-down", "member=etcd2,etcd3"),
-    ] {
+    for (runbook, parameter) in
+        [("recover-majority", ""), ("restore", ""), ("scale-down", "member=etcd2,etcd3")]
+    {
         for format in ["human", "markdown", "html"] {
             let mut args = vec!["--format", format];
             if !parameter.is_empty() {
@@ -381,13 +311,9 @@ fn no_format_shows_a_made_up_name_or_a_step_that_changes_nothing() {
             // The command at the end of a document has this option.
             let text = offline(&sandbox, runbook, &args).stdout;
             let text = flat(&text.replace("--dry-run", ""));
-            for unwanted in [
-                "dry-run",
-                "nothing to change",
-                "{host} to the",
-                "{host} from the",
-                "> 1 members",
-            ] {
+            for unwanted in
+                ["dry-run", "nothing to change", "{host} to the", "{host} from the", "> 1 members"]
+            {
                 let found = text.split_once(unwanted);
                 let before = found.and_then(|(before, _)| before.rsplit(' ').next());
                 wrong.extend(before.map(|word| format!("{runbook}, {format}: {word}{unwanted}")));
@@ -407,10 +333,7 @@ fn names_the_guards_and_explains_gaps_in_the_numbers() {
 
         let args = ["-e", "member=etcd2", "--format", format];
         let replace = flat(&offline(&sandbox, "replace", &args).stdout);
-        assert!(
-            replace.contains("steps 3-7 and 10, which change nothing"),
-            "{replace}"
-        );
+        assert!(replace.contains("steps 3-7 and 10, which change nothing"), "{replace}");
     }
 }
 
@@ -437,10 +360,7 @@ fn a_runbook_with_an_error_still_gets_a_document() {
     let sandbox = sandbox();
     sandbox.write("bad.etcdrb", b"runbook bad { stpe <b> }\n");
     for command in ["plan", "plan --offline", "exec --offline --dry-run"] {
-        for (format, title) in [
-            ("markdown", "## NO PLAN: `bad.etcdrb`"),
-            ("html", ">no plan<"),
-        ] {
+        for (format, title) in [("markdown", "## NO PLAN: `bad.etcdrb`"), ("html", ">no plan<")] {
             let line = format!("{command} bad.etcdrb -i prod.inv --format {format}");
             let output = sandbox.runbook(&line.split(' ').collect::<Vec<_>>());
             output.assert_stderr(10, &["stpe"]);

@@ -61,22 +61,10 @@ fn plans_show_the_whole_program() {
         assert_eq!(output.code, 0, "{}", output.stderr);
         // Without quotes, which HTML escapes.
         for line in ["# on every host", "echo h1 ", "note"] {
-            assert!(
-                output.stdout.contains(line),
-                "{format}: no `{line}`: {}",
-                output.stdout
-            );
+            assert!(output.stdout.contains(line), "{format}: no `{line}`: {}", output.stdout);
         }
-        assert!(
-            !output.stdout.contains("no changes"),
-            "{format}: {}",
-            output.stdout
-        );
-        assert!(
-            output.stdout.contains("1 OPAQUE command"),
-            "{format}: {}",
-            output.stdout
-        );
+        assert!(!output.stdout.contains("no changes"), "{format}: {}", output.stdout);
+        assert!(output.stdout.contains("1 OPAQUE command"), "{format}: {}", output.stdout);
     }
     assert!(!fixture.has_file("note"));
 }

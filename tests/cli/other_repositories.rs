@@ -46,15 +46,10 @@ fn a_file_of_variables_may_have_more_than_the_runbook_needs() {
     let cluster = plain_cluster();
     let with = |text: &str, words: &[&str]| {
         cluster.sandbox.write("c.yml", text.as_bytes());
-        cluster
-            .sandbox
-            .runbook(&[words, &["-e", "@c.yml"]].concat())
+        cluster.sandbox.runbook(&[words, &["-e", "@c.yml"]].concat())
     };
     let theirs = "MAX_PODS: 110\netcd_init: new\ntz: UTC\nIMAGE: '{{ of_a_role }}'\n";
-    let output = with(
-        &format!("{theirs}to: here.db"),
-        &["exec", "backup", "-i", "1.inv"],
-    );
+    let output = with(&format!("{theirs}to: here.db"), &["exec", "backup", "-i", "1.inv"]);
     output.assert_stderr(0, &["and 1 more"]);
     assert_eq!(output.stderr.matches("nothing uses").count(), 1);
     assert!(cluster.sandbox.path().join("here.db").exists());
@@ -101,9 +96,6 @@ fn a_variable_with_another_meaning_never_becomes_a_default() {
     let cluster = LocalCluster::prepare(1, "");
     set_variables(&cluster.sandbox, "etcd_scheme: 'http://'");
     let deploy = ["plan", "deploy", "-i", "1.inv"];
-    cluster
-        .sandbox
-        .runbook(&deploy)
-        .assert_stderr(10, &["`etcd_scheme`"]);
+    cluster.sandbox.runbook(&deploy).assert_stderr(10, &["`etcd_scheme`"]);
     cluster.succeeds(&[&deploy[..], &["-e", "etcd_scheme=http"]].concat());
 }

@@ -52,22 +52,12 @@ fn a_later_change_stops_resume_and_rollback() {
         output.assert_stderr(3, &["has changed the cluster since", "overtaken --reason"]);
     }
     assert_eq!(fixture.text_of("h1.conf"), "value=bob\n");
-    let page = sandbox
-        .runbook(&["show", &run, "-i", "web.inv", "--format=markdown"])
-        .stdout;
-    assert!(
-        page.contains("cluster since") && !page.contains("runbook resume"),
-        "{page}"
-    );
+    let page = sandbox.runbook(&["show", &run, "-i", "web.inv", "--format=markdown"]).stdout;
+    assert!(page.contains("cluster since") && !page.contains("runbook resume"), "{page}");
 
     let words = [&["resume", "last"], &ANYWAY[..]].concat();
     sandbox.runbook(&words).assert_stderr(0, &[]);
-    assert!(
-        sandbox
-            .runbook(&["runs"])
-            .stdout
-            .contains("override overtaken: INC-7")
-    );
+    assert!(sandbox.runbook(&["runs"]).stdout.contains("override overtaken: INC-7"));
     // Now the other run is the earlier one.
     bob(sandbox, &["rollback", "last"]).assert_stderr(3, &["is overtaken"]);
 }
@@ -78,10 +68,7 @@ fn runs_that_leave_no_change_do_not_count() {
     bob_sets(&fixture, "value=ann");
     bob_sets(&fixture, "value=bob");
     bob(&fixture.sandbox, &["rollback", "last"]).assert_stderr(5, &[]);
-    fixture
-        .sandbox
-        .runbook(&["resume", "last"])
-        .assert_stderr(0, &[]);
+    fixture.sandbox.runbook(&["resume", "last"]).assert_stderr(0, &[]);
 }
 
 #[test]
@@ -91,9 +78,7 @@ fn an_unlocked_run_needs_the_override_once() {
     bob_sets(&fixture, "value=ann");
     bob(sandbox, &["unlock", &last_run(sandbox), "-i", "web.inv"]).assert_stderr(0, &[]);
     for verb in ["resume", "rollback"] {
-        sandbox
-            .runbook(&[verb, "last"])
-            .assert_stderr(3, &["has unlocked it"]);
+        sandbox.runbook(&[verb, "last"]).assert_stderr(3, &["has unlocked it"]);
     }
     fs::remove_file(sandbox.path().join("go")).unwrap();
     let words = [&["resume", "last"], &ANYWAY[..]].concat();
@@ -125,15 +110,7 @@ fn a_run_that_never_got_the_lock_is_only_overtaken_by_later_runs() {
     sandbox.write("go", b"");
     fixture.own("exec", &[]).assert_stderr(0, &[]);
     let locked_out = |value: &str| {
-        let words = [
-            "exec",
-            "own.etcdrb",
-            "-i",
-            "web.inv",
-            "-e",
-            "value=x",
-            "--step",
-        ];
+        let words = ["exec", "own.etcdrb", "-i", "web.inv", "-e", "value=x", "--step"];
         let mut holder = sandbox.on_terminal(&[], &words);
         holder.wait_for("(N)o");
         fixture.own("exec", &["-e", value]).assert_stderr(7, &[]);
@@ -146,9 +123,7 @@ fn a_run_that_never_got_the_lock_is_only_overtaken_by_later_runs() {
 
     locked_out("value=third");
     bob_sets(&fixture, "value=bob");
-    sandbox
-        .runbook(&["resume", "last"])
-        .assert_stderr(3, &["no record of it"]);
+    sandbox.runbook(&["resume", "last"]).assert_stderr(3, &["no record of it"]);
 }
 
 mod cluster {
@@ -201,19 +176,12 @@ mod cluster {
         cluster.succeeds(&["exec", "backup", "-i", "1.inv"]);
 
         let rollback = ["rollback", "last", "-i", "1.inv"];
-        sandbox
-            .runbook(&rollback)
-            .assert_stderr(64, &["started this set"]);
+        sandbox.runbook(&rollback).assert_stderr(64, &["started this set"]);
         let accepted = ["-y", "--override=discard-data", "--reason=INC-8"];
-        sandbox
-            .runbook(&[&rollback[..], &accepted].concat())
-            .assert_stderr(5, &[]);
+        sandbox.runbook(&[&rollback[..], &accepted].concat()).assert_stderr(5, &[]);
         assert!(!sandbox.path().join("etcd1.conf").exists());
         let history = cluster.succeeds(&["runs", "-i", "1.inv"]).stdout;
-        assert!(
-            history.contains("override discard-data: INC-8"),
-            "{history}"
-        );
+        assert!(history.contains("override discard-data: INC-8"), "{history}");
         cluster.etcdctl(&["put", "still", "serving"]);
     }
 

@@ -12,10 +12,7 @@ pub fn bin_dir() -> &'static Path {
     static DIR: OnceLock<PathBuf> = OnceLock::new();
     DIR.get_or_init(|| {
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/lab/etcd-versions");
-        let found = Command::new(script)
-            .args(["path", VERSION])
-            .output()
-            .unwrap();
+        let found = Command::new(script).args(["path", VERSION]).output().unwrap();
         assert!(found.status.success(), "{found:?}");
         Path::new(String::from_utf8(found.stdout).unwrap().trim()).join("bin")
     })

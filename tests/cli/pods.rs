@@ -38,10 +38,7 @@ fn variables_reach_kubectl_and_its_failure_is_no_outage() {
         "{shown}"
     );
     let calls = fs::read_to_string(sandbox.path().join("calls")).unwrap();
-    assert!(
-        calls.contains("eu --namespace=milvus --as ops --context=prod proxy"),
-        "{calls}"
-    );
+    assert!(calls.contains("eu --namespace=milvus --as ops --context=prod proxy"), "{calls}");
 }
 
 #[test]
@@ -69,10 +66,7 @@ fn what_cannot_be_honored_is_refused_without_its_value() {
 fn runbooks_that_need_hosts_are_refused_with_another_way() {
     let (sandbox, path) = with_kubectl("", RECORDING);
     for (line, instead) in [
-        (
-            "exec scale-down -e member=etcd-1",
-            "add or remove members as",
-        ),
+        ("exec scale-down -e member=etcd-1", "add or remove members as"),
         ("plan upgrade", "chart's values"),
         ("exec preflight", "no program in a pod"),
     ] {
@@ -91,13 +85,7 @@ fn kubectl_and_its_plugin_end_when_runbook_is_killed() {
         "case $* in *config*) exit ;; esac; exec >alive; (sleep 60; echo outlived) & wait",
     );
     let pipe = sandbox.path().join("alive");
-    assert!(
-        Command::new("mkfifo")
-            .arg(&pipe)
-            .status()
-            .unwrap()
-            .success()
-    );
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let mut command = sandbox.command(".", &[("PATH", &path)], &STATUS);
     let mut runbook = command.stdout(Stdio::null()).spawn().unwrap();
     let (mut alive, mut said) = (File::open(pipe).unwrap(), String::new());

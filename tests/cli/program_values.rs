@@ -14,29 +14,14 @@ fn an_output_reaches_later_programs_exactly_also_after_a_resume() {
             step "Use" on hosts("h2") union web { shell "test -e {dir}/go && printf %s {id} > {dir}/{host.name}" leaves etcd }"#;
         let fixture = Fixture::with_lines("gives", &lines.replace("PLACE", place));
         let value = "it's $(false) *\n\"two\"";
-        fixture
-            .sandbox
-            .write("value", format!("{value}\n").as_bytes());
-        fixture
-            .own("exec", &["-v"])
-            .assert_stderr(2, &["| aside", "id = it's"]);
+        fixture.sandbox.write("value", format!("{value}\n").as_bytes());
+        fixture.own("exec", &["-v"]).assert_stderr(2, &["| aside", "id = it's"]);
         fixture.sandbox.write("value", &[b'x'; 5000]);
         fixture.sandbox.write("go", b"");
-        fixture
-            .sandbox
-            .runbook(&["resume", "last"])
-            .assert_stderr(0, &[]);
+        fixture.sandbox.runbook(&["resume", "last"]).assert_stderr(0, &[]);
         assert_eq!(fixture.text_of("h2"), value);
-        assert!(
-            fixture
-                .sandbox
-                .runbook(&["show", "last"])
-                .stdout
-                .contains("| aside")
-        );
-        fixture
-            .own("exec", &[])
-            .assert_stderr(2, &["gave more than 4096 bytes"]);
+        assert!(fixture.sandbox.runbook(&["show", "last"]).stdout.contains("| aside"));
+        fixture.own("exec", &[]).assert_stderr(2, &["gave more than 4096 bytes"]);
     }
 }
 
@@ -53,16 +38,11 @@ fn a_secret_is_in_no_file_even_if_the_program_prints_it() {
             }"#;
         let fixture = Fixture::with_lines("secret", &lines.replace("PLACE", place));
         let secret = ["-e", "url=hush*hush"];
-        fixture
-            .own("exec", &secret)
-            .assert_stderr(2, &["to ********."]);
+        fixture.own("exec", &secret).assert_stderr(2, &["to ********."]);
         fixture.sandbox.write("go", b"");
         fixture.sandbox.write("sent", b"");
-        let rollback = |more: &[&str]| {
-            fixture
-                .sandbox
-                .runbook(&[&["rollback", "last"], more].concat())
-        };
+        let rollback =
+            |more: &[&str]| fixture.sandbox.runbook(&[&["rollback", "last"], more].concat());
         rollback(&[]).assert_stderr(10, &["needs the secret `url`"]);
         rollback(&secret).assert_stderr(5, &[]);
         assert_eq!(fixture.text_of("sent"), "HUSH*HUSH\n");
@@ -95,20 +75,13 @@ fn an_output_with_a_secret_arrives_whole_and_is_never_stored() {
 
         fixture.sandbox.write("go", b"");
         fixture.sandbox.write("h2", b"");
-        let resume = |more: &[&str]| {
-            fixture
-                .sandbox
-                .runbook(&[&["resume", "last"], more].concat())
-        };
+        let resume = |more: &[&str]| fixture.sandbox.runbook(&[&["resume", "last"], more].concat());
         resume(&[]).assert_stderr(10, &["needs the secret `word`"]);
         resume(&["-e", "word=hush-hush"])
             .assert_stderr(2, &["`address` is secret", "--repeat-unknown"]);
         assert_eq!(fixture.text_of("runs") + &fixture.text_of("h2"), "x\n");
         resume(&["-e", "word=hush-hush", "--repeat-unknown"]).assert_stderr(0, &[]);
-        assert_eq!(
-            fixture.text_of("runs") + &fixture.text_of("h2"),
-            "x\nx\nAPP:HUSH-HUSH@DB 9\n"
-        );
+        assert_eq!(fixture.text_of("runs") + &fixture.text_of("h2"), "x\nx\nAPP:HUSH-HUSH@DB 9\n");
         assert_not_stored(&fixture, "hush-hush");
     }
 }
@@ -132,18 +105,11 @@ fn a_marked_output_is_fetched_again_for_a_resume_and_an_undo() {
         assert_eq!(fixture.text_of("seen"), "[HUSH-1 'A' *\nHUSH-B]\n");
 
         std::fs::remove_file(sandbox.path().join("source")).unwrap();
-        sandbox
-            .runbook(&["resume", "last"])
-            .assert_stderr(2, &["didn't give it again"]);
+        sandbox.runbook(&["resume", "last"]).assert_stderr(2, &["didn't give it again"]);
         sandbox.write("source", b"HUSH-2");
-        sandbox
-            .runbook(&["resume", "last"])
-            .assert_stderr(2, &["runs again"]);
+        sandbox.runbook(&["resume", "last"]).assert_stderr(2, &["runs again"]);
         sandbox.runbook(&["rollback", "last"]).assert_stderr(5, &[]);
-        assert_eq!(
-            fixture.text_of("seen") + &fixture.text_of("undone"),
-            "[HUSH-2]\n[HUSH-2]\n"
-        );
+        assert_eq!(fixture.text_of("seen") + &fixture.text_of("undone"), "[HUSH-2]\n[HUSH-2]\n");
         assert_not_stored(&fixture, "hush-");
     }
 }
@@ -157,9 +123,7 @@ fn here_has_the_operators_environment_and_a_time_limit() {
         step "Hang" on here timeout 1s on failure warn { shell "sleep 600" changes nothing }
         step "Note" on here { shell "echo $KUBECONFIG > note" creates "{dir}/note" }"#,
     );
-    fixture
-        .own("plan", &["-o", "saved.plan"])
-        .assert_stderr(0, &[]);
+    fixture.own("plan", &["-o", "saved.plan"]).assert_stderr(0, &[]);
     fixture
         .sandbox
         .runbook_with(&[("KUBECONFIG", "mine")], &["exec", "saved.plan"])
@@ -180,15 +144,10 @@ fn a_secret_is_masked_even_if_the_program_was_not_given_it() {
         let secret = ["-v", "-e", "word=hush-hush"];
         let first = fixture.own("exec", &secret);
         first.assert_stderr(2, &["is ********."]);
-        let again = fixture
-            .sandbox
-            .runbook(&[&["resume", "last"][..], &secret].concat());
+        let again = fixture.sandbox.runbook(&[&["resume", "last"][..], &secret].concat());
         again.assert_stderr(2, &["is ********."]);
-        let journals = fixture
-            .sandbox
-            .tree()
-            .into_iter()
-            .filter(|(path, _)| path.contains("state/runs/"));
+        let journals =
+            fixture.sandbox.tree().into_iter().filter(|(path, _)| path.contains("state/runs/"));
         let journals = String::from_iter(
             journals.map(|(_, bytes)| String::from_utf8_lossy(&bytes).into_owned()),
         );

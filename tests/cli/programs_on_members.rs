@@ -21,9 +21,7 @@ fn plan(cluster: &LocalCluster, options: &str, program: &str) -> (i32, String) {
         ),
     );
     let output =
-        cluster
-            .sandbox
-            .runbook(&["plan", "own.etcdrb", "-i", "3.inv", "--format", "json"]);
+        cluster.sandbox.runbook(&["plan", "own.etcdrb", "-i", "3.inv", "--format", "json"]);
     (output.code, output.stdout + &output.stderr)
 }
 
@@ -35,27 +33,13 @@ fn run_on_as_many_members_as_quorum_can_spare() {
         ("", r#""apply""#, true, "its shell command may stop them"),
         ("rolling 2", r#""apply""#, true, "in turn"),
         ("", r#""apply" leaves etcd"#, false, ""),
-        (
-            "parallel",
-            r#""apply""#,
-            false,
-            "can't know whether the cluster stays up",
-        ),
-        (
-            "parallel",
-            r#""/sbin/reboot""#,
-            true,
-            "it names `/sbin/reboot`",
-        ),
+        ("parallel", r#""apply""#, false, "can't know whether the cluster stays up"),
+        ("parallel", r#""/sbin/reboot""#, true, "it names `/sbin/reboot`"),
         ("parallel", r#""apply {member.unit}""#, true, "it names"),
         ("parallel", r#""apply {member.config}""#, true, "it names"),
     ] {
         let (code, text) = plan(&cluster, options, program);
-        assert_eq!(
-            (code, text.contains("rolling-quorum-safe")),
-            (0, is_paced),
-            "{text}"
-        );
+        assert_eq!((code, text.contains("rolling-quorum-safe")), (0, is_paced), "{text}");
         assert!(text.contains(warning), "{text}");
     }
 
@@ -69,18 +53,10 @@ fn run_on_as_many_members_as_quorum_can_spare() {
     cluster.succeeds(&["exec", "own.etcdrb", "-i", "3.inv", "--yes"]);
     assert!(!cluster.sandbox.path().join("busy").exists());
 
-    write(
-        &cluster,
-        r#"step "Note" on first(members) { line "{member.name}" in "{dir}/note" }"#,
-    );
-    cluster
-        .succeeds(&["exec", "own.etcdrb", "-i", "3.inv"])
-        .assert_stderr(0, &["3/3 healthy"]);
+    write(&cluster, r#"step "Note" on first(members) { line "{member.name}" in "{dir}/note" }"#);
+    cluster.succeeds(&["exec", "own.etcdrb", "-i", "3.inv"]).assert_stderr(0, &["3/3 healthy"]);
 
-    write(
-        &cluster,
-        r#"step "Note" on first(members) { line "x" in "{dir}/note" }"#,
-    );
+    write(&cluster, r#"step "Note" on first(members) { line "x" in "{dir}/note" }"#);
     cluster.succeeds(&["plan", "own.etcdrb", "-i", "3.inv", "-o", "saved.plan"]);
     cluster.succeeds(&["exec", "saved.plan"]);
 }
@@ -91,20 +67,14 @@ fn simulate(lines: &str, test: &str) {
         "runbook NAME {{\nabout \"A test.\"\nedition 1\ntarget members = group(etcd)\n{lines}\n}}\ntest \"it\" {{\ngiven cluster of 3\n{test}\n}}\n"
     );
     let fixture = Fixture::new("paced", &text, "");
-    fixture
-        .sandbox
-        .runbook(&["test", "own.etcdrb"])
-        .assert_stderr(0, &[]);
+    fixture.sandbox.runbook(&["test", "own.etcdrb"]).assert_stderr(0, &[]);
 }
 
 #[test]
 fn stop_when_a_member_is_down() {
     let step =
         |program| format!("step \"Work\" on members {{ shell \"{program}\" creates \"/x\" }}");
-    simulate(
-        &step("reboot"),
-        "given etcd3 is down\nexpect refused\nexpect nothing changed",
-    );
+    simulate(&step("reboot"), "given etcd3 is down\nexpect refused\nexpect nothing changed");
     simulate(&step("apply"), "given etcd3 is down\nexpect done");
     simulate(
         &step("apply"),
@@ -133,15 +103,9 @@ fn are_only_refused_if_they_plainly_stop_a_member() {
         "kill -9 $(pidof etcd)",
         "docker container restart etcd",
     ] {
-        simulate(
-            &step(program),
-            "given etcd3 is down\nexpect refused by quorum-safe",
-        );
+        simulate(&step(program), "given etcd3 is down\nexpect refused by quorum-safe");
     }
-    simulate(
-        &step("reboot"),
-        "given etcd3 is down\ngiven override lose-quorum\nexpect done",
-    );
+    simulate(&step("reboot"), "given etcd3 is down\ngiven override lose-quorum\nexpect done");
 }
 
 #[test]
@@ -224,11 +188,9 @@ fn fail_if_their_check_still_fails() {
 
 #[test]
 fn a_command_that_cannot_run_answers_no_question() {
-    for (command, code) in [
-        ("no-such-command", 3),
-        ("{dir}/web.inv", 3),
-        ("command -v no-such-command || exit 1", 0),
-    ] {
+    for (command, code) in
+        [("no-such-command", 3), ("{dir}/web.inv", 3), ("command -v no-such-command || exit 1", 0)]
+    {
         let lines = format!(
             r#"require not succeeds(first(web), "{command}")
             step "Work" on first(web) {{ shell "touch {{dir}}/done" leaves etcd }}"#
@@ -266,18 +228,14 @@ fn a_loop_fails_if_its_member_does_not_return() {
 fn a_run_that_costs_quorum_fails() {
     let cluster = LocalCluster::new(3, 3);
     let pids = [2, 3].map(|n| cluster.pid(n).unwrap()).join(" ");
-    cluster
-        .sandbox
-        .write("resize", format!("kill -KILL {pids}").as_bytes());
+    cluster.sandbox.write("resize", format!("kill -KILL {pids}").as_bytes());
     write(
         &cluster,
         r#"require reachable(members)
         step "Resize" on here { shell "sh {dir}/resize" }"#,
     );
 
-    let run = cluster
-        .sandbox
-        .runbook(&["exec", "own.etcdrb", "-i", "3.inv", "--yes"]);
+    let run = cluster.sandbox.runbook(&["exec", "own.etcdrb", "-i", "3.inv", "--yes"]);
 
     run.assert_stderr(2, &["0 of 3 members"]);
     cluster.succeeds(&["repair", "-i", "3.inv", "--yes"]);
@@ -314,10 +272,7 @@ fn the_override_lets_a_cluster_without_a_spare_member_end_without_quorum() {
         cluster.sandbox.write("init.d/etcd", script.as_bytes());
         let path = cluster.sandbox.path().join("init.d/etcd");
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
-        write(
-            &cluster,
-            r#"step "Off" on first(members) { shell "{dir}/init.d/etcd stop" }"#,
-        );
+        write(&cluster, r#"step "Off" on first(members) { shell "{dir}/init.d/etcd stop" }"#);
 
         let words =
             format!("exec own.etcdrb -i {size}.inv --yes --override lose-quorum --reason test");

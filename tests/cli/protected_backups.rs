@@ -85,10 +85,7 @@ fn encrypts_without_the_private_key_and_restores_with_it() {
     cluster.succeeds(&BACKUP);
     cluster.etcdctl(&["put", "key", "new"]);
 
-    let no_key = [
-        "is encrypted, and there is no key for it",
-        "set `backup_identity`",
-    ];
+    let no_key = ["is encrypted, and there is no key for it", "set `backup_identity`"];
     for command in [
         &RESTORE[..],
         &["backups", "get", "latest", "-i", "1.inv", "-o", "x.db"],
@@ -99,10 +96,10 @@ fn encrypts_without_the_private_key_and_restores_with_it() {
     // It would save a backup and then fail to read it.
     cluster.sandbox.write("send.etcdrb", SEND.as_bytes());
     let send = ["exec", "send.etcdrb", "-i", "1.inv", "-C"];
-    cluster.sandbox.runbook(&send).assert_stderr(
-        10,
-        &["`backup_identity`: the run has to read the backup that it saves"],
-    );
+    cluster
+        .sandbox
+        .runbook(&send)
+        .assert_stderr(10, &["`backup_identity`: the run has to read the backup that it saves"]);
     assert_eq!(key_of(&cluster), "new");
 
     // The key is on a disk that isn't mounted.
@@ -110,10 +107,7 @@ fn encrypts_without_the_private_key_and_restores_with_it() {
     cluster.etcdctl(&["put", "key", "old"]);
     cluster.succeeds(&BACKUP);
     cluster.etcdctl(&["put", "key", "new"]);
-    cluster
-        .sandbox
-        .runbook(&send)
-        .assert_stderr(10, &["has to read the backup", "No such file"]);
+    cluster.sandbox.runbook(&send).assert_stderr(10, &["has to read the backup", "No such file"]);
 
     // Relative to the inventory.
     set(&cluster, "backup_identity=backup.key");
@@ -146,25 +140,17 @@ fn restores_only_what_was_signed() {
     let key = key.to_str().unwrap();
     run("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", key]);
     let public = fs::read_to_string(root.join("signing.key.pub")).unwrap();
-    cluster
-        .sandbox
-        .write("signers", format!("ops@lab {public}").as_bytes());
+    cluster.sandbox.write("signers", format!("ops@lab {public}").as_bytes());
     set(&cluster, "backup_signers=signers");
     let unsigned = cluster.sandbox.runbook(&BACKUP);
     unsigned.assert_stderr(10, &["requires signed backups", "set `backup_signing_key`"]);
-    cluster
-        .sandbox
-        .runbook(&RESTORE)
-        .assert_stderr(10, &["it isn't signed"]);
+    cluster.sandbox.runbook(&RESTORE).assert_stderr(10, &["it isn't signed"]);
 
     set(&cluster, "backup_signing_key=signing.key");
     cluster.etcdctl(&["put", "key", "signed"]);
     cluster.succeeds(&BACKUP);
     let listed = cluster.succeeds(&["backups", "-i", "1.inv"]).stdout;
-    assert!(
-        listed.contains("SIGNED BY") && listed.contains("ops@lab"),
-        "{listed}"
-    );
+    assert!(listed.contains("SIGNED BY") && listed.contains("ops@lab"), "{listed}");
     cluster.etcdctl(&["put", "key", "lost"]);
     cluster.succeeds(&RESTORE);
     assert_eq!(key_of(&cluster), "signed");
@@ -215,21 +201,12 @@ fn asks_once_for_each_passphrase_that_is_needed() {
     let [signer, recipient] = ["signing", "identity"].map(|name| {
         let file = sandbox.path().join(name).display().to_string();
         let passphrase = format!("canary {name}");
-        run(
-            "ssh-keygen",
-            &["-t", "ed25519", "-a", "1", "-N", &passphrase, "-f", &file],
-        );
+        run("ssh-keygen", &["-t", "ed25519", "-a", "1", "-N", &passphrase, "-f", &file]);
         fs::read_to_string(file + ".pub").unwrap()
     });
     sandbox.write("signers", format!("ops@lab {signer}").as_bytes());
-    set(
-        &cluster,
-        "backup_signing_key=signing\nbackup_signers=signers",
-    );
-    set(
-        &cluster,
-        &format!("backup_identity=identity\nbackup_recipients={recipient}"),
-    );
+    set(&cluster, "backup_signing_key=signing\nbackup_signers=signers");
+    set(&cluster, &format!("backup_identity=identity\nbackup_recipients={recipient}"));
     let start = |command: &[&str], key: &str, answer: &str| {
         let mut terminal = sandbox.on_terminal(&[], command);
         terminal.wait_for("Passphrase for ");
@@ -242,17 +219,12 @@ fn asks_once_for_each_passphrase_that_is_needed() {
         assert!(code == 0 && !screen.contains("canary"), "{screen}");
     };
 
-    sandbox
-        .runbook(&BACKUP)
-        .assert_stderr(10, &["no terminal", "`backup_passphrase_file`"]);
+    sandbox.runbook(&BACKUP).assert_stderr(10, &["no terminal", "`backup_passphrase_file`"]);
     cluster.etcdctl(&["put", "key", "old"]);
     succeeds(&BACKUP, "signing");
     cluster.etcdctl(&["put", "key", "new"]);
     let (code, screen) = start(&RESTORE, "identity", "guess").wait();
-    assert!(
-        code == 10 && screen.contains("wrong passphrase"),
-        "{screen}"
-    );
+    assert!(code == 10 && screen.contains("wrong passphrase"), "{screen}");
     let stepwise = [&RESTORE[..], &["--step"]].concat();
     let mut stopped = start(&stepwise, "identity", "canary identity");
     stopped.wait_for("without asking: ");
@@ -287,11 +259,7 @@ fn the_repair_of_an_emptied_cluster_asks_for_the_missing_key() {
     let text = ends_with(3, &cluster, "repair --yes");
     assert!(text.contains("set `backup_identity`"), "{text}");
     set(&cluster, &format!("backup_identity={file}"));
-    ends_with(
-        0,
-        &cluster,
-        "repair --yes --override restore-over-live --reason test",
-    );
+    ends_with(0, &cluster, "repair --yes --override restore-over-live --reason test");
     assert_eq!(count(&cluster, "old"), 9);
 }
 
@@ -325,11 +293,7 @@ fn protection_does_not_vanish_in_another_directory() {
         let output = cluster.sandbox.runbook_in("repo", &words);
         assert_eq!(output.code, 0, "{}", output.stderr);
     };
-    let has_plain = || {
-        files_in(&cluster, "/snapshot.db")
-            .iter()
-            .any(|it| it.ends_with(".zst"))
-    };
+    let has_plain = || files_in(&cluster, "/snapshot.db").iter().any(|it| it.ends_with(".zst"));
 
     let other_store = format!("backup_store: {}/store", root.display());
     let signing = format!("backup_signing_key: {}/key", root.display());
@@ -342,11 +306,7 @@ fn protection_does_not_vanish_in_another_directory() {
     assert!(text.contains("add `-e backup_signing_key=` once"), "{text}");
     assert!(!has_plain());
 
-    ends_with(
-        0,
-        &cluster,
-        "exec backup -e backup_recipients= -e backup_signing_key=",
-    );
+    ends_with(0, &cluster, "exec backup -e backup_recipients= -e backup_signing_key=");
     ends_with(0, &cluster, "exec backup");
     assert!(has_plain());
 }
@@ -355,42 +315,27 @@ fn protection_does_not_vanish_in_another_directory() {
 #[test]
 fn a_backup_without_a_requested_secret_is_saved_and_fails() {
     let cluster = deployed(1, "etcd_scheme=http\n");
-    set(
-        &cluster,
-        &format!("backup_recipients={}", new_key(&cluster, "key")),
-    );
+    set(&cluster, &format!("backup_recipients={}", new_key(&cluster, "key")));
     for (saved, (setting, why)) in (1..).zip([
         ("backup_secrets", "found nothing to save"),
         ("backup_kubernetes_keys", "no API server was found"),
     ]) {
         let text = ends_with(2, &cluster, &format!("exec backup --yes -e {setting}=true"));
-        assert!(
-            text.contains("was saved, but") && text.contains(why),
-            "{text}"
-        );
+        assert!(text.contains("was saved, but") && text.contains(why), "{text}");
         assert_eq!(files_in(&cluster, "/snapshot.db.zst.age").len(), saved);
         let metrics = ends_with(0, &cluster, "status --format prometheus");
         let (_, rest) = metrics.split_once("runbook_etcd_backup_failed{").unwrap();
-        assert!(
-            rest.split_once("} ").unwrap().1.starts_with('1'),
-            "{metrics}"
-        );
+        assert!(rest.split_once("} ").unwrap().1.starts_with('1'), "{metrics}");
     }
     // The secret is still missing, so resuming the run is no way to exit code 0.
-    assert_eq!(
-        cluster.sandbox.runbook(&["resume", "last", "--yes"]).code,
-        2
-    );
+    assert_eq!(cluster.sandbox.runbook(&["resume", "last", "--yes"]).code, 2);
 }
 
 #[runbook_test::needs(server, full_run)]
 #[test]
 fn a_held_snapshot_is_encrypted_and_moved_by_the_next_backup() {
     let cluster = deployed(3, "backup_store=store\n");
-    set(
-        &cluster,
-        &format!("backup_recipients={}", new_key(&cluster, "key")),
-    );
+    set(&cluster, &format!("backup_recipients={}", new_key(&cluster, "key")));
     cluster.etcdctl(&["put", "password", "heron-2210"]);
     lose_majority(&cluster);
     let text = ends_with(0, &cluster, "exec recover-majority --yes");
@@ -400,11 +345,7 @@ fn a_held_snapshot_is_encrypted_and_moved_by_the_next_backup() {
     let mut held: Vec<_> = held.map(|entry| entry.unwrap().path()).collect();
     held.sort();
     assert_eq!(held.len(), 2, "a snapshot and its manifest: {held:?}");
-    assert!(
-        fs::read(&held[0])
-            .unwrap()
-            .starts_with(b"age-encryption.org/")
-    );
+    assert!(fs::read(&held[0]).unwrap().starts_with(b"age-encryption.org/"));
     let restore = format!(
         "exec restore --dry-run --override restore-over-live --reason test -e snapshot={}",
         held[0].display()
@@ -443,10 +384,7 @@ fn a_backup_that_misses_a_misspelled_setting_is_saved_and_fails() {
     fs::create_dir(&store).unwrap();
 
     let text = ends_with(2, &cluster, "exec backup --yes");
-    assert!(
-        text.contains("was saved, but without `backup_store`"),
-        "{text}"
-    );
+    assert!(text.contains("was saved, but without `backup_store`"), "{text}");
     assert_eq!(files_in(&cluster, "/snapshot.db").len(), 1);
 
     set(&cluster, "backup_store=store");
@@ -474,11 +412,7 @@ fn a_saved_plan_or_a_resumed_backup_moves_the_snapshot_of_a_superseded_recovery(
             let text = text.replace("rollback before irreversible, else pause", "pause");
             sandbox.write("own.etcdrb", text.as_bytes());
         };
-        let held = || {
-            fs::read_dir(sandbox.path().join("state/held"))
-                .unwrap()
-                .count()
-        };
+        let held = || fs::read_dir(sandbox.path().join("state/held")).unwrap().count();
 
         lose_majority(&cluster);
         write_with_wait("recover-majority", "step \"Push the snapshot\"");
@@ -531,10 +465,7 @@ fn a_backup_without_the_key_of_secrets_is_saved_and_fails() {
     let cluster = deployed(1, "");
     let says = |code, line: &str, part: &str| {
         let text = ends_with(code, &cluster, line);
-        let words: Vec<_> = text
-            .split_whitespace()
-            .filter(|word| *word != "│")
-            .collect();
+        let words: Vec<_> = text.split_whitespace().filter(|word| *word != "│").collect();
         assert!(words.join(" ").contains(part), "{line}: {text}");
     };
     let store = |value| cluster.etcdctl(&["put", "/registry/secrets/shop/db", value]);
@@ -545,21 +476,13 @@ fn a_backup_without_the_key_of_secrets_is_saved_and_fails() {
     says(0, "backups verify", LACK);
     let restore = "exec restore -C --override restore-over-live --reason test";
     says(0, restore, LACK);
-    says(
-        2,
-        "exec backup --yes -e to=own.db",
-        "save the backup in the store",
-    );
+    says(2, "exec backup --yes -e to=own.db", "save the backup in the store");
     says(2, "exec backup --yes -e backup_secrets=false", LACK);
     says(0, &format!("exec backup --yes {DECLINED}"), LACK);
 
     store("k8s:enc:kms:v2:vault:sealed");
     for line in ["exec backup --yes", "backups verify", restore] {
-        says(
-            0,
-            line,
-            "KMS provider's key for Kubernetes' Secrets, which lives elsewhere",
-        );
+        says(0, line, "KMS provider's key for Kubernetes' Secrets, which lives elsewhere");
     }
 
     store("k8s:enc:secretbox:v1:second:sealed");

@@ -26,11 +26,7 @@ fn reading_commands_write_nothing() {
         (vec!["plan", "backup", "-e", "to=new.db"], 3),
     ] {
         let output = sandbox.runbook(&[&words[..], &i].concat());
-        assert_eq!(
-            output.code, code,
-            "{words:?}: {}{}",
-            output.stdout, output.stderr
-        );
+        assert_eq!(output.code, code, "{words:?}: {}{}", output.stdout, output.stderr);
         let mut after = sandbox.tree();
         // Only control sockets of ssh connections may come and go.
         after.retain(|path, _| !path.contains("/runbook-"));
@@ -73,15 +69,8 @@ fn plans_for_review_include_the_command_that_runs_them() {
 #[test]
 fn plans_show_what_will_be_written() {
     let sandbox = Sandbox::new();
-    let output = sandbox.runbook(&[
-        "exec",
-        "deploy",
-        "-i",
-        "local.inv",
-        "--dry-run",
-        "--diff",
-        "-v",
-    ]);
+    let output =
+        sandbox.runbook(&["exec", "deploy", "-i", "local.inv", "--dry-run", "--diff", "-v"]);
     for words in [
         "+ETCD_NAME=etcd1",
         "+ETCD_INITIAL_CLUSTER_STATE=new",
@@ -89,11 +78,7 @@ fn plans_show_what_will_be_written() {
         "On failure:",
         "Plan:",
     ] {
-        assert!(
-            output.stdout.contains(words),
-            "`{words}` is not in:\n{}",
-            output.stdout
-        );
+        assert!(output.stdout.contains(words), "`{words}` is not in:\n{}", output.stdout);
     }
     assert!(!output.stdout.contains("PRIVATE KEY"));
 }
@@ -110,11 +95,7 @@ fn refuses_a_limit_that_matches_no_host() {
 fn status_reports_that_no_member_runs() {
     let sandbox = Sandbox::new();
     let output = sandbox.runbook(&["status", "-i", "local.inv"]);
-    assert!(
-        output.stdout.contains("Writes fail: NO QUORUM (0 of 3"),
-        "{}",
-        output.stdout
-    );
+    assert!(output.stdout.contains("Writes fail: NO QUORUM (0 of 3"), "{}", output.stdout);
     let output = sandbox.runbook(&["status", "-i", "local.inv", "--format", "json"]);
     let json: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
     assert_eq!(json["quorum"]["needed"], 2);
@@ -132,14 +113,6 @@ fn accepts_a_size_as_quota() {
     };
     let output = sized("4GiB");
     let line = "ETCD_QUOTA_BACKEND_BYTES=4294967296";
-    assert!(
-        output.code == 0 && output.stdout.contains(line),
-        "{}{}",
-        output.stdout,
-        output.stderr
-    );
-    sized("4G").assert_stderr(
-        10,
-        &["etcd_quota_bytes", "a size such as `4GiB`", "it is `4G`"],
-    );
+    assert!(output.code == 0 && output.stdout.contains(line), "{}{}", output.stdout, output.stderr);
+    sized("4G").assert_stderr(10, &["etcd_quota_bytes", "a size such as `4GiB`", "it is `4G`"]);
 }

@@ -55,11 +55,7 @@ fn generate(name: &str, sandbox: &Sandbox) -> String {
         "findings" => table(
             &["cause", "meaning", "remedy while quorum holds"],
             FINDINGS.iter().map(|(cause, meaning, remedy)| {
-                vec![
-                    format!("`{}`", cause.name()),
-                    meaning.to_string(),
-                    remedy.to_string(),
-                ]
+                vec![format!("`{}`", cause.name()), meaning.to_string(), remedy.to_string()]
             }),
         ),
         "warnings" => table(
@@ -76,10 +72,7 @@ fn generate(name: &str, sandbox: &Sandbox) -> String {
         "ansible-options" => options_table(&explained(name, sandbox)),
         "ansible-templates" => {
             let rows = explained(name, sandbox).into_iter();
-            table(
-                &["kind", "names"],
-                rows.map(|(kind, names)| vec![kind, names.trim().to_owned()]),
-            )
+            table(&["kind", "names"], rows.map(|(kind, names)| vec![kind, names.trim().to_owned()]))
         }
         _ => variables(name, sandbox),
     }
@@ -88,15 +81,10 @@ fn generate(name: &str, sandbox: &Sandbox) -> String {
 /// Each error has a heading, so that the site's search leads to it.
 fn errors() -> String {
     let entry = |messages: &[&str], text: String| {
-        let others: String = messages[1..]
-            .iter()
-            .map(|message| format!("    {message}\n"))
-            .collect();
-        let others = if others.is_empty() {
-            others
-        } else {
-            format!("Related messages:\n\n{others}\n")
-        };
+        let others: String =
+            messages[1..].iter().map(|message| format!("    {message}\n")).collect();
+        let others =
+            if others.is_empty() { others } else { format!("Related messages:\n\n{others}\n") };
         format!("### {}\n\n{text}\n\n{others}", messages[0])
     };
     let mut out = "## Members that can't start\n\n".to_owned();
@@ -106,12 +94,11 @@ fn errors() -> String {
     }
     for (heading, errors) in ERRORS.into_iter().chain([("Connections", VAGUE_ERRORS)]) {
         out += &format!("## {heading}\n\n");
-        out.extend(errors.iter().map(|error| {
-            entry(
-                error.messages,
-                format!("{} {}", error.meaning, error.advice),
-            )
-        }));
+        out.extend(
+            errors
+                .iter()
+                .map(|error| entry(error.messages, format!("{} {}", error.meaning, error.advice))),
+        );
     }
     out
 }
@@ -139,11 +126,7 @@ fn catalogue(page: &str) -> String {
 }
 
 fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
-    let mut out = format!(
-        "| {} |\n|{}\n",
-        header.join(" | "),
-        "---|".repeat(header.len())
-    );
+    let mut out = format!("| {} |\n|{}\n", header.join(" | "), "---|".repeat(header.len()));
     for row in rows {
         let cells: Vec<_> = row.iter().map(|cell| cell.replace('|', "\\|")).collect();
         writeln!(out, "| {} |", cells.join(" | ")).unwrap();
@@ -234,11 +217,9 @@ fn commands(sandbox: &Sandbox) -> String {
 /// What follows the options in a help text.
 fn examples_and_notes(help: &str) -> String {
     let parts = help.trim_end().split("\n\n");
-    let parts = parts
-        .skip_while(|part| !part.starts_with("Options:"))
-        .skip_while(|part| {
-            part.starts_with(' ') || part.lines().next().is_some_and(is_heading_of_options)
-        });
+    let parts = parts.skip_while(|part| !part.starts_with("Options:")).skip_while(|part| {
+        part.starts_with(' ') || part.lines().next().is_some_and(is_heading_of_options)
+    });
     let part = |part: &str| match part.strip_prefix("Examples:\n") {
         Some(lines) => format!("  {}\n\n", lines.replace('\n', "\n  ")),
         None => part.replace('\n', " ") + "\n\n",
@@ -254,10 +235,7 @@ impl Loader for ShippedFiles {
     }
 
     fn import(&self, path: &str, _: &str) -> Result<SourceText, LoaderError> {
-        Ok(SourceText {
-            name: path.to_owned(),
-            text: read(&format!("playbooks/{path}")),
-        })
+        Ok(SourceText { name: path.to_owned(), text: read(&format!("playbooks/{path}")) })
     }
 }
 
@@ -334,11 +312,7 @@ fn overrides(runbook: &CheckedRunbook, sandbox: &Sandbox) -> String {
     }
     names.retain(|name| !["replace-files", "without-hash"].contains(name));
     let mut guards: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for guard in runbook
-        .requires()
-        .iter()
-        .chain(required_guards(runbook.body()))
-    {
+    for guard in runbook.requires().iter().chain(required_guards(runbook.body())) {
         if let Some(name) = &guard.override_name {
             guards
                 .entry(&name.value)
@@ -403,12 +377,7 @@ fn etcd_versions() -> String {
         };
         let minimum = releases::missed_minimum(first).map(|minimum| minimum.version.to_string());
         let minimum = minimum.unwrap_or_default();
-        vec![
-            format!("{major}.{minor}"),
-            newest,
-            oldest.unwrap().to_string(),
-            minimum,
-        ]
+        vec![format!("{major}.{minor}"), newest, oldest.unwrap().to_string(), minimum]
     });
     let header = [
         "etcd",
@@ -460,10 +429,7 @@ fn words_after<'a>(text: &'a str, before: &'a str) -> impl Iterator<Item = &'a s
 #[test]
 fn every_inventory_variable_is_explained() {
     let known = runbook_inventory::VARIABLES.map(str::to_owned);
-    assert_eq!(
-        explained_names("inventory-variables"),
-        BTreeSet::from(known)
-    );
+    assert_eq!(explained_names("inventory-variables"), BTreeSet::from(known));
 }
 
 #[test]
@@ -501,10 +467,7 @@ fn every_exit_code_is_explained() {
     let (_, runs) = runs.split_once("fn exit_code").unwrap();
     let (runs, _) = runs.split_once("\n    }").unwrap();
     let known = words_after(&commands, "u8 = ").chain(words_after(runs, "=> "));
-    assert_eq!(
-        explained_names("exit-codes"),
-        known.map(str::to_owned).collect()
-    );
+    assert_eq!(explained_names("exit-codes"), known.map(str::to_owned).collect());
 }
 
 #[test]
@@ -519,9 +482,6 @@ fn every_guard_that_plans_add_is_explained() {
     assert!(names.len() > 20, "{names:?}");
     for name in names {
         let text = runbook_dsl::explain(name).unwrap_or_default();
-        assert!(
-            text.starts_with("guard"),
-            "add `{name}` to implied_guards.rs"
-        );
+        assert!(text.starts_with("guard"), "add `{name}` to implied_guards.rs");
     }
 }

@@ -21,21 +21,8 @@ fn damage(cluster: &LocalCluster) -> i64 {
         put(cluster, key, "old-value");
     }
     let lease = etcdctl(cluster, &["lease", "grant", "600"], b"");
-    etcdctl(
-        cluster,
-        &[
-            "put",
-            "/app/lock",
-            "x",
-            "--lease",
-            lease.split(' ').nth(1).unwrap(),
-        ],
-        b"",
-    );
-    stdout(
-        &cluster.sandbox,
-        "exec backup -i 1.inv --yes -q -e to=good.db",
-    );
+    etcdctl(cluster, &["put", "/app/lock", "x", "--lease", lease.split(' ').nth(1).unwrap()], b"");
+    stdout(&cluster.sandbox, "exec backup -i 1.inv --yes -q -e to=good.db");
     let first = put(cluster, "/app/changed", "new");
     put(cluster, "/app/extra", "new");
     for key in ["/app/gone", "/app/lock", "/app0"] {
@@ -50,55 +37,33 @@ fn writes_only_what_it_was_asked_to() {
     // Less than one transaction needs.
     let cluster = plain_member("etcd_extra={\"ETCD_MAX_TXN_OPS\":\"1\"}\n");
     let (sandbox, before) = (&cluster.sandbox, damage(&cluster));
-    let plan = stdout(
-        sandbox,
-        "plan restore-keys -i 1.inv -e prefix=/app/ -e snapshot=good.db",
-    );
+    let plan = stdout(sandbox, "plan restore-keys -i 1.inv -e prefix=/app/ -e snapshot=good.db");
     let listed = [
         "+ /app/gone\n",
         "= /app/changed  (changed since",
         "= /app/extra  (new since",
         "= /app/lock  (with a lease",
     ];
-    assert!(
-        listed.iter().all(|line| plan.contains(line)) && !plan.contains("/app/same"),
-        "{plan}"
-    );
+    assert!(listed.iter().all(|line| plan.contains(line)) && !plan.contains("/app/same"), "{plan}");
 
-    stdout(
-        sandbox,
-        &format!("{RESTORE} -e prefix=/app/ -e snapshot=good.db"),
-    );
-    let expected = [
-        "/app/changed=new",
-        "/app/extra=new",
-        "/app/gone=old-value",
-        "/app/same=old-value",
-    ];
+    stdout(sandbox, &format!("{RESTORE} -e prefix=/app/ -e snapshot=good.db"));
+    let expected =
+        ["/app/changed=new", "/app/extra=new", "/app/gone=old-value", "/app/same=old-value"];
     assert_eq!(keys(&cluster), expected);
 
     let exactly = format!(
         "-e prefix=/app/ -e snapshot=live -e revision={before} -e changed=overwrite -e extra=delete"
     );
-    stdout(
-        sandbox,
-        &format!("plan restore-keys -i 1.inv {exactly} -o keys.plan"),
-    );
+    stdout(sandbox, &format!("plan restore-keys -i 1.inv {exactly} -o keys.plan"));
     stdout(sandbox, "exec keys.plan --yes");
     assert_eq!(
         keys(&cluster),
-        [
-            "/app/changed=old-value",
-            "/app/gone=old-value",
-            "/app/same=old-value"
-        ]
+        ["/app/changed=old-value", "/app/gone=old-value", "/app/same=old-value"]
     );
     let stored = sandbox.tree_where(|path| path.ends_with(".plan") || path.ends_with(".jsonl"));
     assert!(
         stored.len() > 2
-            && !stored
-                .iter()
-                .any(|(_, text)| String::from_utf8_lossy(text).contains("old-value"))
+            && !stored.iter().any(|(_, text)| String::from_utf8_lossy(text).contains("old-value"))
     );
 }
 
@@ -109,10 +74,8 @@ fn a_rollback_keeps_what_clients_wrote_after_the_run() {
     let sandbox = &cluster.sandbox;
     damage(&cluster);
     let before = keys(&cluster);
-    let client = format!(
-        "etcdctl --endpoints=127.0.0.1:{} put /app/gone client; false",
-        cluster.ports[0].0
-    );
+    let client =
+        format!("etcdctl --endpoints=127.0.0.1:{} put /app/gone client; false", cluster.ports[0].0);
     let step = format!(
         "step \"Fail\" on members {{ shell \"{client}\" changes nothing }}\n  on failure {{"
     );
@@ -134,10 +97,7 @@ fn a_compaction_after_the_plan_fails_the_run_and_changes_nothing() {
     let cluster = plain_member("");
     let (sandbox, before) = (&cluster.sandbox, damage(&cluster));
     let (state, port) = (keys(&cluster), cluster.ports[0].0);
-    let compact = format!(
-        "etcdctl --endpoints=127.0.0.1:{port} compact --physical {}",
-        before + 1
-    );
+    let compact = format!("etcdctl --endpoints=127.0.0.1:{port} compact --physical {}", before + 1);
     let steps = format!(
         "step \"Compact\" on members {{ shell \"sh {}/compact\" changes nothing }}\n  step \"Save",
         sandbox.path().display()
@@ -169,27 +129,12 @@ fn refuses_what_it_cannot_restore() {
     etcdctl(&cluster, &["compact", &before.to_string()], b"");
     let (state, oldest) = (keys(&cluster), format!("its oldest one is {before}"));
     for (more, message) in [
-        (
-            "prefix=/k8s/ -e snapshot=good.db",
-            "runbook keys export --namespace",
-        ),
-        (
-            "prefix=/kms/ -e snapshot=good.db",
-            "holds an object of Kubernetes",
-        ),
-        (
-            "prefix=/none/ -e snapshot=good.db",
-            "has no key under `/none/`",
-        ),
+        ("prefix=/k8s/ -e snapshot=good.db", "runbook keys export --namespace"),
+        ("prefix=/kms/ -e snapshot=good.db", "holds an object of Kubernetes"),
+        ("prefix=/none/ -e snapshot=good.db", "has no key under `/none/`"),
         ("prefix= -e snapshot=good.db", "the prefix is empty"),
-        (
-            "prefix=/large/ -e snapshot=good.db",
-            "of its quota of 3.0 MiB",
-        ),
-        (
-            "prefix=/app/ -e snapshot=good.db -e revision=999",
-            "there is no revision 999",
-        ),
+        ("prefix=/large/ -e snapshot=good.db", "of its quota of 3.0 MiB"),
+        ("prefix=/app/ -e snapshot=good.db -e revision=999", "there is no revision 999"),
         ("prefix=/app/ -e snapshot=live", "`live` needs the revision"),
         ("prefix=/app/ -e snapshot=live -e revision=2", &oldest),
     ] {
@@ -197,10 +142,7 @@ fn refuses_what_it_cannot_restore() {
     }
     assert_eq!(keys(&cluster), state);
     let kms = run(sandbox, "keys get /kms/secrets/a/b --from good.db");
-    kms.assert_stderr(
-        10,
-        &["the kms provider `vault`", "only an API server can read it"],
-    );
+    kms.assert_stderr(10, &["the kms provider `vault`", "only an API server can read it"]);
 }
 
 #[runbook_test::needs(server, full_run)]
@@ -217,9 +159,7 @@ fn restores_the_cluster_to_a_revision_of_a_backup() {
 
     let backups: Value =
         serde_json::from_str(&stdout(sandbox, "backups -i 1.inv --format json")).unwrap();
-    let sha256 = backups["backups"][0]["manifest"]["sha256"]
-        .as_str()
-        .unwrap();
+    let sha256 = backups["backups"][0]["manifest"]["sha256"].as_str().unwrap();
     stdout(
         sandbox,
         &format!("plan {restore} -e revision={before} -e sha256={sha256} -o back.plan"),
@@ -247,15 +187,9 @@ fn a_safety_backup_is_never_the_default_source() {
     for runbook in ["restore-keys", "own.etcdrb"] {
         etcdctl(&cluster, &["del", "/app/a"], b"");
         put(&cluster, "/app/junk", "x");
-        stdout(
-            sandbox,
-            &format!("exec {runbook} -i 1.inv --yes -e prefix=/app/"),
-        );
+        stdout(sandbox, &format!("exec {runbook} -i 1.inv --yes -e prefix=/app/"));
         stdout(sandbox, "backups prune -i 1.inv");
-        stdout(
-            sandbox,
-            &format!("{RESTORE} -e prefix=/app/ -e extra=delete"),
-        );
+        stdout(sandbox, &format!("{RESTORE} -e prefix=/app/ -e extra=delete"));
         assert_eq!(keys(&cluster), ["/app/a=good"], "{runbook}");
     }
 }
@@ -286,9 +220,7 @@ fn an_undo_needs_no_source_survives_prune_and_spares_keys_that_were_created_agai
 /// The ID of the only run that restored keys.
 fn key_run(cluster: &LocalCluster) -> String {
     let runs = stdout(&cluster.sandbox, "runs");
-    let id = runs
-        .split_whitespace()
-        .find(|word| word.contains("Z-restore-keys-"));
+    let id = runs.split_whitespace().find(|word| word.contains("Z-restore-keys-"));
     id.unwrap().to_owned()
 }
 
@@ -324,10 +256,7 @@ fn saved_plans_and_resumed_runs_lose_only_what_the_plan_showed() {
     let cluster = plain_member("");
     let sandbox = &cluster.sandbox;
     damage(&cluster);
-    stdout(
-        sandbox,
-        &format!("plan restore-keys -i 1.inv {EXACTLY} -o keys.plan"),
-    );
+    stdout(sandbox, &format!("plan restore-keys -i 1.inv {EXACTLY} -o keys.plan"));
     put(&cluster, "/app/changed", "after the review");
     let before = keys(&cluster);
     assert_eq!(run(sandbox, "exec keys.plan --yes").code, 8);
@@ -338,15 +267,8 @@ fn saved_plans_and_resumed_runs_lose_only_what_the_plan_showed() {
         sandbox.path().display()
     );
     let text = stdout(sandbox, "view restore-keys").replace("step \"Restore", &steps);
-    sandbox.write(
-        "own.etcdrb",
-        text.replace("{ rollback }", "{ pause }").as_bytes(),
-    );
-    run(
-        sandbox,
-        &format!("exec own.etcdrb -i 1.inv --yes {EXACTLY}"),
-    )
-    .assert_stderr(2, &[]);
+    sandbox.write("own.etcdrb", text.replace("{ rollback }", "{ pause }").as_bytes());
+    run(sandbox, &format!("exec own.etcdrb -i 1.inv --yes {EXACTLY}")).assert_stderr(2, &[]);
     for key in ["/app/changed", "/app/extra", "/app/newer", "/app/same"] {
         put(&cluster, key, "later");
     }

@@ -6,9 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::local_cluster::LocalCluster;
 
-const RESUME: [&str; 7] = [
-    "resume", "last", "-i", "1.inv", "--yes", "--format", "plain",
-];
+const RESUME: [&str; 7] = ["resume", "last", "-i", "1.inv", "--yes", "--format", "plain"];
 const CHANGED: &str = "files have changed since the trial restore";
 
 /// A restore of a snapshot with 3 MB of free pages.
@@ -25,11 +23,7 @@ impl PausedRestore {
         cluster.etcdctl(&["del", "--prefix", "random"]);
         let put: serde_json::Value =
             serde_json::from_str(&cluster.etcdctl(&["put", "key", "saved", "-w", "json"])).unwrap();
-        cluster.etcdctl(&[
-            "compact",
-            "--physical",
-            &put["header"]["revision"].to_string(),
-        ]);
+        cluster.etcdctl(&["compact", "--physical", &put["header"]["revision"].to_string()]);
         cluster.etcdctl(&[
             "snapshot",
             "save",
@@ -41,27 +35,19 @@ impl PausedRestore {
             "step \"Wait\" on members {{ shell \"test -e {}/go\" changes nothing }}\n{step}",
             dir.display()
         );
-        let text = cluster
-            .succeeds(&["view", "restore"])
-            .stdout
-            .replace(&step, &wait);
+        let text = cluster.succeeds(&["view", "restore"]).stdout.replace(&step, &wait);
         let text = text.replace("rollback before irreversible, else pause", "pause");
         cluster.sandbox.write("own.etcdrb", text.as_bytes());
         let words = "exec own.etcdrb -i 1.inv --yes -e snapshot=backup.db --override restore-over-live --reason test";
         let output = cluster.sandbox.runbook(&Vec::from_iter(words.split(' ')));
-        let mut names = fs::read_dir(dir.join("e1"))
-            .unwrap()
-            .map(|entry| entry.unwrap().file_name());
+        let mut names =
+            fs::read_dir(dir.join("e1")).unwrap().map(|entry| entry.unwrap().file_name());
         let run =
             names.find_map(|name| Some(name.to_str()?.strip_prefix("data.trial-")?.to_owned()));
         let run = run.unwrap_or_else(|| panic!("{}{}", output.stdout, output.stderr));
         cluster.sandbox.write("go", b"");
         let trial = dir.join(format!("e1/data.trial-{run}"));
-        Self {
-            cluster,
-            trial,
-            run,
-        }
+        Self { cluster, trial, run }
     }
 
     fn database(&self) -> PathBuf {
@@ -73,23 +59,14 @@ impl PausedRestore {
     }
 
     fn assert_ended_with(&self, value: &str) {
-        assert_eq!(
-            self.cluster
-                .etcdctl(&["get", "key", "--print-value-only"])
-                .trim(),
-            value
-        );
+        assert_eq!(self.cluster.etcdctl(&["get", "key", "--print-value-only"]).trim(), value);
         assert!(!self.trial.exists() && !self.upload().parent().unwrap().exists());
     }
 }
 
 /// Changes a value, but neither the file's size nor its time.
 fn tamper(path: &Path) {
-    let at = fs::read(path)
-        .unwrap()
-        .windows(5)
-        .rposition(|bytes| bytes == b"saved")
-        .unwrap();
+    let at = fs::read(path).unwrap().windows(5).rposition(|bytes| bytes == b"saved").unwrap();
     let file = fs::File::options().write(true).open(path).unwrap();
     let time = file.metadata().unwrap().modified().unwrap();
     file.write_all_at(b"wrong", at as u64).unwrap();
@@ -119,10 +96,7 @@ fn replaces_a_changed_trial_before_the_next_step_that_matters() {
         let restore = PausedRestore::before(paused_before);
         tamper(&restore.database());
         let text = restore.cluster.succeeds(&RESUME).stderr;
-        assert!(
-            text.split_once(found_before).unwrap().0.contains(CHANGED),
-            "{text}"
-        );
+        assert!(text.split_once(found_before).unwrap().0.contains(CHANGED), "{text}");
         restore.assert_ended_with("saved");
     }
 }
@@ -149,10 +123,7 @@ fn stops_nothing_if_the_upload_has_changed() {
 fn status_lists_snapshots_once_no_run_needs_them() {
     let paused = PausedRestore::before("Stop etcd");
     let cluster = &paused.cluster;
-    let held = cluster
-        .sandbox
-        .path()
-        .join(format!("state/held/{}.db", paused.run));
+    let held = cluster.sandbox.path().join(format!("state/held/{}.db", paused.run));
     fs::create_dir_all(held.parent().unwrap()).unwrap();
     fs::copy(paused.upload(), &held).unwrap();
     let listed = || {
@@ -164,15 +135,10 @@ fn status_lists_snapshots_once_no_run_needs_them() {
 
     cluster.succeeds(&["unlock", &paused.run, "-i", "1.inv", "--yes"]);
     let text = cluster.succeeds(&["status", "-i", "1.inv"]).stdout;
-    for (place, path) in [
-        ("etcd1", &paused.upload()),
-        ("etcd1", &paused.trial),
-        ("control node", &held),
-    ] {
-        assert!(
-            text.contains(&format!("{place}: {}\n", path.display())),
-            "{text}"
-        );
+    for (place, path) in
+        [("etcd1", &paused.upload()), ("etcd1", &paused.trial), ("control node", &held)]
+    {
+        assert!(text.contains(&format!("{place}: {}\n", path.display())), "{text}");
     }
     assert_eq!(listed(), 3);
 

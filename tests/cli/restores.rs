@@ -14,18 +14,13 @@ fn exec<'a>(runbook: &'a str, inventory: &'a str, more: &[&'a str]) -> Vec<&'a s
 }
 
 fn value(cluster: &LocalCluster, key: &str) -> String {
-    cluster
-        .etcdctl(&["get", key, "--print-value-only"])
-        .trim_end()
-        .to_owned()
+    cluster.etcdctl(&["get", key, "--print-value-only"]).trim_end().to_owned()
 }
 
 /// Adds a line to the variables of an inventory.
 fn set(cluster: &LocalCluster, inventory: &str, line: &str) {
     let text = fs::read_to_string(cluster.sandbox.path().join(inventory)).unwrap();
-    cluster
-        .sandbox
-        .write(inventory, format!("{text}{line}\n").as_bytes());
+    cluster.sandbox.write(inventory, format!("{text}{line}\n").as_bytes());
 }
 
 /// Runs etcdctl on the first member of a cluster without TLS. Returns whether it succeeded.
@@ -42,9 +37,7 @@ fn takes_no_backup_of_another_cluster_with_the_same_addresses() {
     cluster.write_inventory("staging.inv", &[2], "");
     let text = fs::read_to_string(cluster.sandbox.path().join("staging.inv")).unwrap();
     let same_address = text.replace("etcd2 ", "etcd2 ansible_host=etcd1 ");
-    cluster
-        .sandbox
-        .write("staging.inv", same_address.as_bytes());
+    cluster.sandbox.write("staging.inv", same_address.as_bytes());
     cluster.succeeds(&exec("deploy", "staging.inv", &[]));
     cluster.succeeds(&exec("backup", "staging.inv", &[]));
     cluster.etcdctl(&["put", "key", "prod"]);
@@ -52,11 +45,7 @@ fn takes_no_backup_of_another_cluster_with_the_same_addresses() {
     cluster.assert_refuses(
         3,
         &restore,
-        &[
-            "is a backup of another cluster",
-            "staging.inv",
-            "other-cluster",
-        ],
+        &["is a backup of another cluster", "staging.inv", "other-cluster"],
     );
     let of_both = exec("backup", "2.inv", &[]);
     cluster.assert_refuses(3, &of_both, &["the members belong to different clusters"]);
@@ -113,10 +102,7 @@ fn deploy_starts_no_empty_cluster_beside_its_backups() {
 
     lose_data();
     let refused = cluster.sandbox.runbook(&exec("deploy", "1.inv", &[]));
-    refused.assert_stderr(
-        3,
-        &["no-backups", "exec restore", "--override discard-data"],
-    );
+    refused.assert_stderr(3, &["no-backups", "exec restore", "--override discard-data"]);
     assert_eq!(answer("no"), 3);
     assert!(!cluster.sandbox.path().join("e1/data/member").exists());
 
@@ -157,10 +143,7 @@ fn bumps_the_revision_for_an_etcd_that_cannot() {
         }
         assert!(revision() > seen + 500_000_000);
         // A client that asks for its old revision learns that it has to list again.
-        assert!(!plain_etcdctl(
-            &cluster,
-            &["get", "key", &format!("--rev={seen}")]
-        ));
+        assert!(!plain_etcdctl(&cluster, &["get", "key", &format!("--rev={seen}")]));
     }
 }
 
@@ -173,25 +156,17 @@ fn restores_the_same_snapshot_again_only_on_request() {
     cluster.succeeds(&exec("backup", "2.inv", &[]));
     let restore = exec("restore", "2.inv", &OVER_LIVE);
     cluster.succeeds(&restore);
-    cluster
-        .sandbox
-        .runbook(&restore)
-        .assert_stderr(0, &["Nothing to do", "`-e again=true`"]);
+    cluster.sandbox.runbook(&restore).assert_stderr(0, &["Nothing to do", "`-e again=true`"]);
     cluster.etcdctl(&["put", "key", "later"]);
     cluster.assert_refuses(
         3,
         &restore,
-        &[
-            "already restored from this snapshot by run 2",
-            "-e again=true",
-        ],
+        &["already restored from this snapshot by run 2", "-e again=true"],
     );
     let unforced = cluster.sandbox.runbook(&exec("restore", "2.inv", &[]));
     unforced.assert_stderr(0, &["Nothing to do", "written or deleted since stays"]);
     assert_eq!(value(&cluster, "key"), "later");
-    let again = cluster
-        .sandbox
-        .runbook(&[&restore[..], &["-e", "again=true"]].concat());
+    let again = cluster.sandbox.runbook(&[&restore[..], &["-e", "again=true"]].concat());
     again.assert_stderr(0, &[]);
     assert_eq!(value(&cluster, "key"), "saved");
 }
@@ -212,11 +187,8 @@ fn recovers_a_single_member_from_a_join_that_never_finished() {
 
 /// For a cluster of two. Its leader steps down only after an election timeout without answers.
 fn wait_for_no_quorum(cluster: &LocalCluster, inventory: &str) {
-    let plans = || {
-        cluster
-            .sandbox
-            .runbook(&exec("recover-majority", inventory, &["--dry-run", "-v"]))
-    };
+    let plans =
+        || cluster.sandbox.runbook(&exec("recover-majority", inventory, &["--dry-run", "-v"]));
     let lost = (0..300).any(|_| {
         std::thread::sleep(std::time::Duration::from_millis(200));
         plans().stdout.contains("0 of 2 members healthy")
@@ -245,10 +217,7 @@ fn clears_the_alarm_of_a_full_snapshot_once_the_quota_is_large_enough() {
     wait_for_no_quorum(&cluster, "2.inv");
     // The members' files differ in size, and the one that didn't raise the alarm may still fit 1 MiB.
     set(&cluster, "2.inv", "etcd_quota_bytes=512KiB");
-    let runs = [
-        exec("recover-majority", "2.inv", &[]),
-        exec("restore", "2.inv", &OVER_LIVE),
-    ];
+    let runs = [exec("recover-majority", "2.inv", &[]), exec("restore", "2.inv", &OVER_LIVE)];
     for run in &runs {
         cluster
             .sandbox
@@ -258,11 +227,7 @@ fn clears_the_alarm_of_a_full_snapshot_once_the_quota_is_large_enough() {
     set(&cluster, "2.inv", "etcd_quota_bytes=16MiB");
     for run in &runs {
         // The second run restores the snapshot that the first one took, with its alarm.
-        let again: &[&str] = if run[1] == "restore" {
-            &["-e", "again=true"]
-        } else {
-            &[]
-        };
+        let again: &[&str] = if run[1] == "restore" { &["-e", "again=true"] } else { &[] };
         cluster.succeeds(&[run, again].concat());
         assert!(plain_etcdctl(&cluster, &["put", "after", &large]));
     }
@@ -281,9 +246,7 @@ fn refuses_a_password_that_the_snapshot_does_not_have() {
         assert!(plain_etcdctl(&cluster, words));
     }
     let run = |user: &[(&str, &str)], runbook| {
-        cluster
-            .sandbox
-            .runbook_with(user, &exec(runbook, "1.inv", &[]))
+        cluster.sandbox.runbook_with(user, &exec(runbook, "1.inv", &[]))
     };
     let old = [("ETCDCTL_USER", "root"), ("ETCDCTL_PASSWORD", "old")];
     let new = [("ETCDCTL_USER", "root"), ("ETCDCTL_PASSWORD", "new")];
@@ -292,10 +255,7 @@ fn refuses_a_password_that_the_snapshot_does_not_have() {
     run(&[], "restore").assert_stderr(3, &["the control node has no password"]);
     run(&new, "restore").assert_stderr(3, &["`root` had another password"]);
     run(&old, "restore").assert_stderr(0, &[]);
-    assert!(plain_etcdctl(
-        &cluster,
-        &["--user=root:old", "put", "key", "value"]
-    ));
+    assert!(plain_etcdctl(&cluster, &["--user=root:old", "put", "key", "value"]));
 }
 
 #[runbook_test::needs(server, full_run)]
@@ -310,10 +270,7 @@ fn says_that_no_snapshot_holds_v2_keys() {
         cluster.succeeds(&exec("deploy", "1.inv", &[]));
         let run = |runbook, more: &[&str]| cluster.sandbox.runbook(&exec(runbook, "1.inv", more));
         run("backup", &[]).assert_stderr(0, &["`enable-v2` is set on etcd1"]);
-        let url = format!(
-            "http://127.0.0.1:{}/v2/keys/service/leader",
-            cluster.ports[0].0
-        );
+        let url = format!("http://127.0.0.1:{}/v2/keys/service/leader", cluster.ports[0].0);
         let put = Command::new("curl")
             .args(["--noproxy", "*", "-sf", "-XPUT", "-d", "value=1", &url])
             .output();

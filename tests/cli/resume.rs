@@ -61,9 +61,8 @@ fn resumes_from_any_directory_without_an_inventory() {
     let other = fixture.sandbox.path().join("other.inv");
     // The run's own inventory takes precedence over RUNBOOK_INVENTORY.
     let environment = [("RUNBOOK_INVENTORY", other.to_str().unwrap())];
-    let output = fixture
-        .sandbox
-        .runbook_with(&environment, &["resume", "last", "--format", "plain"]);
+    let output =
+        fixture.sandbox.runbook_with(&environment, &["resume", "last", "--format", "plain"]);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
     assert!(fixture.has_file("h1.second") && fixture.has_file("h2.second"));
 
@@ -77,12 +76,7 @@ fn resumes_from_any_directory_without_an_inventory() {
 fn remembers_host_lists_and_several_inventories() {
     let fixture = failed_run(&["-i", "h1,", "-i", "vars.inv", "-l", "h1"], HOSTS);
     let recorded = journal(&fixture);
-    let vars = fixture
-        .sandbox
-        .path()
-        .join("vars.inv")
-        .canonicalize()
-        .unwrap();
+    let vars = fixture.sandbox.path().join("vars.inv").canonicalize().unwrap();
     let sources = format!("\"inventory\":[\"h1,\",\"{}\"]", vars.display());
     assert!(recorded.contains(&sources), "{recorded}");
     fixture.sandbox.write("go", b"");
@@ -116,9 +110,7 @@ fn asks_for_a_moved_inventory() {
         output.assert_stderr(10, &[&shown, "No such file", "`-i INV`"]);
     }
     assert!(!fixture.has_file("h1.second"));
-    let output = fixture
-        .sandbox
-        .runbook_in("away", &["resume", "last", "-i", "moved.inv"]);
+    let output = fixture.sandbox.runbook_in("away", &["resume", "last", "-i", "moved.inv"]);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
 }
 
@@ -140,9 +132,7 @@ fn refuses_a_changed_inventory_unless_passed() {
     );
     assert_eq!(journal(&fixture), before, "nothing was started");
     // If it's passed with -i, the differences are only shown.
-    let output = fixture
-        .sandbox
-        .runbook(&["resume", "last", "-i", "web.inv"]);
+    let output = fixture.sandbox.runbook(&["resume", "last", "-i", "web.inv"]);
     output.assert_stderr(0, &["connection: user not set -> ann"]);
     assert!(fixture.has_file("h2.second"));
 }
@@ -150,22 +140,14 @@ fn refuses_a_changed_inventory_unless_passed() {
 #[test]
 fn names_hosts_missing_from_the_inventory() {
     let fixture = failed_run(&["-i", "web.inv"], HOSTS);
-    fixture
-        .sandbox
-        .write("web.inv", HOSTS.replace("h2\n", "").as_bytes());
-    fixture
-        .sandbox
-        .runbook(&["resume", "last"])
-        .assert_stderr(10, &["h2"]);
+    fixture.sandbox.write("web.inv", HOSTS.replace("h2\n", "").as_bytes());
+    fixture.sandbox.runbook(&["resume", "last"]).assert_stderr(10, &["h2"]);
 }
 
 #[test]
 fn refuses_a_limit() {
     let fixture = failed_run(&["-i", "web.inv"], HOSTS);
-    fixture
-        .sandbox
-        .runbook(&["resume", "last", "-l", "h1"])
-        .assert_stderr(64, &["-l"]);
+    fixture.sandbox.runbook(&["resume", "last", "-l", "h1"]).assert_stderr(64, &["-l"]);
 }
 
 #[test]
@@ -177,9 +159,7 @@ fn asks_for_the_password_again_and_never_stores_it() {
     let environment = [("PATH", path.as_str())];
     let words = ["exec", "own.etcdrb", "-i", "web.inv", "-e", "dir=."];
     let more = ["-b", "-K", "--yes", "--format", "plain"];
-    let mut terminal = fixture
-        .sandbox
-        .on_terminal(&environment, &[&words[..], &more].concat());
+    let mut terminal = fixture.sandbox.on_terminal(&environment, &[&words[..], &more].concat());
     terminal.wait_for("sudo password: ");
     terminal.type_line("canary-5d1");
     let (code, output) = terminal.wait();
@@ -189,13 +169,8 @@ fn asks_for_the_password_again_and_never_stores_it() {
     fixture
         .sandbox
         .runbook_with(&environment, &["resume", "last"])
-        .assert_stderr(
-            64,
-            &["started with -K", "the journal doesn't store passwords"],
-        );
-    let mut terminal = fixture
-        .sandbox
-        .on_terminal(&environment, &["resume", "last", "--yes"]);
+        .assert_stderr(64, &["started with -K", "the journal doesn't store passwords"]);
+    let mut terminal = fixture.sandbox.on_terminal(&environment, &["resume", "last", "--yes"]);
     terminal.wait_for("sudo password: ");
     terminal.type_line("canary-5d1");
     let (code, output) = terminal.wait();
@@ -218,9 +193,7 @@ fn last_points_to_an_unfinished_run_behind_one_that_left_nothing() {
     let steps = "step \"Try\" on hosts parallel {\nshell \"touch {dir}/{host.name}.try; false\" undo { shell \"rm {dir}/{host.name}.try\" }\n}";
     let second = format!("{head}{steps}\non failure {{ rollback }}\n}}\n");
     fixture.sandbox.write("own.etcdrb", second.as_bytes());
-    fixture
-        .own("exec", &["-e", "dir=.", "--yes"])
-        .assert_stderr(5, &[]);
+    fixture.own("exec", &["-e", "dir=.", "--yes"]).assert_stderr(5, &[]);
 
     for command in ["resume", "rollback"] {
         let advice = format!("isn't finished: runbook {command} {first}");
@@ -231,11 +204,7 @@ fn last_points_to_an_unfinished_run_behind_one_that_left_nothing() {
     let resumed = fixture.sandbox.runbook(&["resume", &first]);
     resumed.assert_stderr(0, &[]);
     let output = fixture.sandbox.runbook(&["resume", "last"]);
-    assert!(
-        !output.stderr.contains("isn't finished"),
-        "{}",
-        output.stderr
-    );
+    assert!(!output.stderr.contains("isn't finished"), "{}", output.stderr);
 }
 
 #[test]

@@ -15,10 +15,7 @@ fn run(cluster: &LocalCluster, line: &str) -> String {
 fn impact(cluster: &LocalCluster, line: &str) -> Value {
     let json: Value =
         serde_json::from_str(&run(cluster, &format!("{line} --format json"))).unwrap();
-    json.as_array()
-        .and_then(|records| records.last())
-        .unwrap_or(&json)["impact"]
-        .clone()
+    json.as_array().and_then(|records| records.last()).unwrap_or(&json)["impact"].clone()
 }
 
 #[track_caller]
@@ -37,19 +34,11 @@ fn write_runbook(cluster: &LocalCluster, body: &str) {
 #[test]
 fn counts_what_a_restore_loses_and_reports_its_outage() {
     let cluster = LocalCluster::new(3, 3);
-    let put = |keys: &str| {
-        keys.split(' ')
-            .for_each(|key| drop(cluster.etcdctl(&["put", key, "v"])))
-    };
+    let put =
+        |keys: &str| keys.split(' ').for_each(|key| drop(cluster.etcdctl(&["put", key, "v"])));
     put("/app/a /app/a /app/b /app/c");
     let lease = cluster.etcdctl(&["lease", "grant", "500"]);
-    cluster.etcdctl(&[
-        "put",
-        "/lock",
-        "v",
-        "--lease",
-        lease.split(' ').nth(1).unwrap(),
-    ]);
+    cluster.etcdctl(&["put", "/lock", "v", "--lease", lease.split(' ').nth(1).unwrap()]);
     cluster.etcdctl(&["endpoint", "health", "--cluster"]);
     run(&cluster, "exec backup -i 3.inv");
     // `/lock` leaves its lease, so the restore removes it.
@@ -66,20 +55,14 @@ fn counts_what_a_restore_loses_and_reports_its_outage() {
         planned["loses"]["text"],
         "3 new keys (/orders/ 2, /users/ 1), 1 change, 1 leased key and any write after this plan; 1 deleted key comes back"
     );
-    assert_says(
-        &planned["undo"],
-        "until step 6 starts; the old data is kept",
-    );
+    assert_says(&planned["undo"], "until step 6 starts; the old data is kept");
 
     run(&cluster, "rehearse restore -i 3.inv");
     let saved = impact(&cluster, &format!("plan {RESTORE} -o a.plan"));
     assert_says(&saved["down"], "by the rehearsal of 20");
     assert_says(&saved["down"], "about 7 s if clients are watching");
     let page = run(&cluster, "show a.plan --format markdown");
-    assert!(
-        page.contains("snapshot-verified") && page.contains(" --yes\n"),
-        "{page}"
-    );
+    assert!(page.contains("snapshot-verified") && page.contains(" --yes\n"), "{page}");
     put("/users/2");
     let mut terminal = cluster.sandbox.on_terminal(&[], &["exec", "a.plan"]);
     let screen = terminal.wait_for("to continue, anything else");
@@ -133,10 +116,7 @@ fn a_plan_and_its_run_agree_about_quorum() {
         "param one: host(etcd) = \"etcd3\"\nstep \"Restart\" on one rolling 1 {\nrequire quorum-safe(one)\nservice etcd restarted\nensure cluster-healthy(members) within 1m\n}",
     );
     run(&cluster, "exec own.etcdrb -i 3.inv");
-    assert_says(
-        &impact(&cluster, "show last")["down"],
-        "not at all; at least 2 of 3",
-    );
+    assert_says(&impact(&cluster, "show last")["down"], "not at all; at least 2 of 3");
 
     // It has just been restarted, so it isn't the leader.
     cluster.kill(3);
@@ -163,24 +143,12 @@ fn every_format_shows_programs_and_their_undo_and_hides_skipped_steps() {
             "runs \"Mark\" on h1, h2"
         };
         for words in ["rm -rf", "archives", title, "own shell command in step 1"] {
-            assert!(
-                plan.stdout.contains(words),
-                "{words}: {}{}",
-                plan.stdout,
-                plan.stderr
-            );
+            assert!(plan.stdout.contains(words), "{words}: {}{}", plan.stdout, plan.stderr);
         }
         assert!(!plan.stdout.contains("Never"), "{}", plan.stdout);
-        assert!(
-            fixture
-                .own("plan", &["--format", format, "-v"])
-                .stdout
-                .contains("Never")
-        );
+        assert!(fixture.own("plan", &["--format", format, "-v"]).stdout.contains("Never"));
     }
-    fixture
-        .own("exec", &["-q", "--yes"])
-        .assert_stderr(0, &["1. Mark"]);
+    fixture.own("exec", &["-q", "--yes"]).assert_stderr(0, &["1. Mark"]);
     fixture
         .own("exec", &["-C", "--start-at-step", "2"])
         .assert_stderr(0, &["counts skipped steps", "`Mark`"]);

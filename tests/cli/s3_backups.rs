@@ -57,17 +57,11 @@ fn restores_from_a_bucket() {
         ("s3://lab/other.db.gz", "gzip other.db"),
         ("s3://lab/all.tgz/other.db", "tar -czf all.tgz other.db*"),
         ("s3://lab/k3s.zip", "python3 -m zipfile -c k3s.zip other.db"),
-        (
-            zip.to_str().unwrap(),
-            "python3 -m zipfile -c k3s.zip other.db",
-        ),
+        (zip.to_str().unwrap(), "python3 -m zipfile -c k3s.zip other.db"),
     ] {
         cluster.etcdctl(&["put", "key", snapshot]);
         cluster.etcdctl(&["snapshot", "save", plain.to_str().unwrap()]);
-        let packed = Command::new("sh")
-            .args(["-c", pack])
-            .current_dir(&bucket)
-            .status();
+        let packed = Command::new("sh").args(["-c", pack]).current_dir(&bucket).status();
         assert!(packed.unwrap().success());
         cluster.etcdctl(&["put", "key", "lost"]);
         cluster.succeeds(&["snapshot", "verify", snapshot]);
@@ -99,10 +93,7 @@ fn explains_what_is_wrong_with_a_bucket() {
         ),
         (
             "1.inv",
-            &[
-                ("AWS_ACCESS_KEY_ID", "labkey"),
-                ("AWS_SECRET_ACCESS_KEY", "no"),
-            ],
+            &[("AWS_ACCESS_KEY_ID", "labkey"), ("AWS_SECRET_ACCESS_KEY", "no")],
             &["SignatureDoesNotMatch", "check the credentials"],
         ),
         (
@@ -110,11 +101,7 @@ fn explains_what_is_wrong_with_a_bucket() {
             &[("AWS_ENDPOINT_URL", "http://127.0.0.1:1")],
             &["Connection refused", "check `AWS_ENDPOINT_URL`"],
         ),
-        (
-            "1.inv",
-            &[("AWS_REGION", "eu-west-1")],
-            &["set `AWS_REGION` to the bucket's region"],
-        ),
+        ("1.inv", &[("AWS_REGION", "eu-west-1")], &["set `AWS_REGION` to the bucket's region"]),
         ("missing.inv", &[], &["NoSuchBucket", "create the bucket"]),
         ("other.inv", &[], &["a bucket such as `s3://bucket/path`"]),
     ];
@@ -165,11 +152,7 @@ fn checks_the_certificate_of_the_server() {
     let unknown = cluster.sandbox.runbook(&BACKUP);
     unknown.assert_stderr(10, &["UnknownIssuer", "set `AWS_CA_BUNDLE`"]);
     let ca = root.join("pki/ca.crt");
-    let known = format!(
-        "{}ca_bundle = {}\n",
-        fs::read_to_string(&config).unwrap(),
-        ca.display()
-    );
+    let known = format!("{}ca_bundle = {}\n", fs::read_to_string(&config).unwrap(), ca.display());
     fs::write(&config, known).unwrap();
     cluster.succeeds(&BACKUP);
     cluster.succeeds(&["backups", "verify", "-i", "1.inv"]);
@@ -189,9 +172,7 @@ fn lists_only_complete_backups_if_an_upload_stalls_or_runbook_is_killed() {
     let proxy = StallingProxy::to(server.port);
     let start = || {
         let quiet = [&BACKUP[..], &["-q"]].concat();
-        cluster
-            .sandbox
-            .on_terminal(&[("AWS_ENDPOINT_URL", &proxy.url)], &quiet)
+        cluster.sandbox.on_terminal(&[("AWS_ENDPOINT_URL", &proxy.url)], &quiet)
     };
 
     // Other revisions, so that each backup has a name of its own.

@@ -19,48 +19,26 @@ fn grows_to_five_members_and_shrinks_to_three() {
     assert_eq!(cluster.voters(), all);
     let again = cluster.succeeds(&up);
     let text = format!("{}{}", again.stdout, again.stderr);
-    assert!(
-        text.contains("Nothing to do: 5 members, as in the inventory"),
-        "{text}"
-    );
+    assert!(text.contains("Nothing to do: 5 members, as in the inventory"), "{text}");
     let conf = |n: usize| {
         fs::read_to_string(cluster.sandbox.path().join(format!("e{n}/etcd.conf"))).unwrap()
     };
     let initial = |n| {
         let lines = conf(n);
-        lines
-            .lines()
-            .find(|l| l.starts_with("ETCD_INITIAL_CLUSTER="))
-            .unwrap()
-            .to_owned()
+        lines.lines().find(|l| l.starts_with("ETCD_INITIAL_CLUSTER=")).unwrap().to_owned()
     };
     assert!((2..=5).all(|n| initial(n) == initial(1)));
 
-    let down = [
-        "exec",
-        "scale-down",
-        "-i",
-        "5.inv",
-        "-e",
-        "member=etcd4,etcd5",
-        "--yes",
-    ];
+    let down = ["exec", "scale-down", "-i", "5.inv", "-e", "member=etcd4,etcd5", "--yes"];
     cluster.succeeds(&down);
     assert_eq!(cluster.voters(), all[..3]);
-    assert_eq!(
-        cluster.etcdctl(&["get", "key", "--print-value-only"]),
-        "kept\n"
-    );
+    assert_eq!(cluster.etcdctl(&["get", "key", "--print-value-only"]), "kept\n");
     assert!(
         (4..=5).all(|n| cluster.pid(n).is_none() && !initial(1).contains(&format!("etcd{n}=")))
     );
     let entries = fs::read_dir(cluster.sandbox.path().join("e4")).unwrap();
     let names = entries.map(|e| e.unwrap().file_name().into_string().unwrap());
-    assert_eq!(
-        names.filter(|n| n.starts_with("data")).count(),
-        1,
-        "moved, not deleted"
-    );
+    assert_eq!(names.filter(|n| n.starts_with("data")).count(), 1, "moved, not deleted");
     let again = cluster.succeeds(&down);
     assert!(format!("{}{}", again.stdout, again.stderr).contains("no changes were needed"));
 
@@ -133,15 +111,7 @@ fn requires_a_healthy_cluster() {
     let learner = "is a learner that was never promoted";
     up("4.inv", &[learner, "repair the cluster first"]);
     up("5.inv", &[learner]);
-    cluster.succeeds(&[
-        "exec",
-        "scale-down",
-        "-i",
-        "4.inv",
-        "-e",
-        "member=etcd4",
-        "--yes",
-    ]);
+    cluster.succeeds(&["exec", "scale-down", "-i", "4.inv", "-e", "member=etcd4", "--yes"]);
     assert_eq!(cluster.voters(), ["etcd1", "etcd2", "etcd3"]);
 
     // A member that is already down.
@@ -149,22 +119,11 @@ fn requires_a_healthy_cluster() {
     cluster.wait_for_leader();
     down(
         "etcd1",
-        &[
-            "without `etcd1`, 1 of 2 voters are healthy, 2 needed for quorum",
-            "remove fewer",
-        ],
+        &["without `etcd1`, 1 of 2 voters are healthy, 2 needed for quorum", "remove fewer"],
         3,
     );
     up("4.inv", &["`etcd3` is down", "repair the cluster first"]);
-    cluster.succeeds(&[
-        "exec",
-        "scale-down",
-        "-i",
-        "3.inv",
-        "-e",
-        "member=etcd3",
-        "--yes",
-    ]);
+    cluster.succeeds(&["exec", "scale-down", "-i", "3.inv", "-e", "member=etcd3", "--yes"]);
     assert_eq!(cluster.voters(), ["etcd1", "etcd2"]);
 }
 
@@ -184,17 +143,9 @@ fn rolls_back_to_a_single_member() {
         ),
     );
     cluster.sandbox.write("broken.inv", broken.as_bytes());
-    let output = cluster
-        .sandbox
-        .runbook(&["exec", "scale-up", "-i", "broken.inv", "--yes"]);
+    let output = cluster.sandbox.runbook(&["exec", "scale-up", "-i", "broken.inv", "--yes"]);
     assert_ne!(output.code, 0, "{}{}", output.stdout, output.stderr);
-    assert_eq!(
-        cluster.voters(),
-        ["etcd1"],
-        "{}{}",
-        output.stdout,
-        output.stderr
-    );
+    assert_eq!(cluster.voters(), ["etcd1"], "{}{}", output.stdout, output.stderr);
     cluster.etcdctl(&["put", "key", "kept on"]);
     assert!((2..=3).all(|n| cluster.pid(n).is_none()));
     cluster.succeeds(&["exec", "scale-up", "-i", "3.inv", "--yes"]);
@@ -207,11 +158,7 @@ fn a_declared_learner_is_not_deployed_as_a_voter() {
     let cluster = LocalCluster::prepare(4, "");
     let sandbox = &cluster.sandbox;
     let text = fs::read_to_string(sandbox.path().join("4.inv")).unwrap();
-    sandbox.write(
-        "4.inv",
-        text.replace("etcd4 ", "etcd4 etcd_learner=true ")
-            .as_bytes(),
-    );
+    sandbox.write("4.inv", text.replace("etcd4 ", "etcd4 etcd_learner=true ").as_bytes());
     sandbox
         .runbook(&["exec", "deploy", "-i", "4.inv", "--yes"])
         .assert_stderr(10, &["`etcd4` has `etcd_learner`", "scale-up"]);
@@ -227,30 +174,21 @@ fn a_declared_learner_joins_and_stays_one() {
         let text = fs::read_to_string(sandbox.path().join(name)).unwrap();
         sandbox.write(
             &format!("learner-{name}"),
-            text.replace("etcd4 ", "etcd4 etcd_learner=true ")
-                .as_bytes(),
+            text.replace("etcd4 ", "etcd4 etcd_learner=true ").as_bytes(),
         );
     }
     let run =
         |words: &[&str]| cluster.succeeds(&[words, &["-i", "learner-4.inv", "--yes"]].concat());
     let assert_is_learner = || {
         assert_eq!(cluster.voters(), ["etcd1", "etcd2", "etcd3"]);
-        assert!(
-            cluster
-                .etcdctl(&["member", "list"])
-                .contains(", started, etcd4, ")
-        );
+        assert!(cluster.etcdctl(&["member", "list"]).contains(", started, etcd4, "));
         cluster.succeeds(&["status", "-i", "learner-4.inv"]);
     };
     run(&["exec", "scale-up"]);
     run(&["exec", "deploy"]);
     assert_is_learner();
     let undeclared = sandbox.runbook(&["repair", "-i", "4.inv", "--dry-run"]);
-    assert!(
-        undeclared.stdout.contains("can't vote yet"),
-        "{}",
-        undeclared.stdout
-    );
+    assert!(undeclared.stdout.contains("can't vote yet"), "{}", undeclared.stdout);
 
     let before = cluster.pid(4);
     run(&["repair"]);
@@ -266,14 +204,7 @@ fn a_declared_learner_joins_and_stays_one() {
     // etcd allows one learner by default, and each new member is one at first.
     for words in [
         &["exec", "scale-up", "-i", "learner-5.inv"][..],
-        &[
-            "exec",
-            "replace",
-            "-i",
-            "learner-4.inv",
-            "-e",
-            "member=etcd2",
-        ],
+        &["exec", "replace", "-i", "learner-4.inv", "-e", "member=etcd2"],
     ] {
         cluster.assert_refuses(
             10,
@@ -293,10 +224,7 @@ fn a_limit_that_leaves_out_a_newcomer_is_refused_before_any_change() {
     let output = cluster.sandbox.runbook(&up);
     let text = format!("{}{}", output.stdout, output.stderr);
     assert_eq!(output.code, 3, "{text}");
-    assert!(
-        text.contains("in vain") && text.contains("new=HOST"),
-        "{text}"
-    );
+    assert!(text.contains("in vain") && text.contains("new=HOST"), "{text}");
     assert_eq!(cluster.voters().len(), 3);
     assert!(!cluster.sandbox.path().join("e4").exists());
 }
@@ -307,34 +235,16 @@ fn a_limit_leaves_no_half_of_a_replacement() {
     let cluster = LocalCluster::new(4, 3);
     let replace = "replace -i 4.inv -e member=etcd2";
     for (words, code, text) in [
-        (
-            format!("{replace} -e with=etcd4 -l !etcd4"),
-            10,
-            "keeps etcd4 from joining",
-        ),
+        (format!("{replace} -e with=etcd4 -l !etcd4"), 10, "keeps etcd4 from joining"),
         (format!("{replace} -l etcd2"), 10, "doesn't remove etcd2"),
-        (
-            format!("{replace} -l etcd4 -e with=etcd4"),
-            10,
-            "doesn't remove etcd2",
-        ),
-        (
-            "scale-down -i 4.inv -e member=etcd2 -l !etcd2".to_owned(),
-            10,
-            "doesn't remove etcd2",
-        ),
+        (format!("{replace} -l etcd4 -e with=etcd4"), 10, "doesn't remove etcd2"),
+        ("scale-down -i 4.inv -e member=etcd2 -l !etcd2".to_owned(), 10, "doesn't remove etcd2"),
         ("scale-up -i 4.inv -l !etcd4".to_owned(), 3, "in vain"),
     ] {
         let words = format!("exec {words} --yes");
-        let output = cluster
-            .sandbox
-            .runbook(&words.split(' ').collect::<Vec<_>>());
+        let output = cluster.sandbox.runbook(&words.split(' ').collect::<Vec<_>>());
         let screen = format!("{}{}", output.stdout, output.stderr);
-        assert!(
-            output.code == code && screen.contains(text),
-            "{words}: {}: {screen}",
-            output.code
-        );
+        assert!(output.code == code && screen.contains(text), "{words}: {}: {screen}", output.code);
     }
     assert_eq!(cluster.voters(), ["etcd1", "etcd2", "etcd3"]);
 }

@@ -13,10 +13,7 @@ fn deploy(version: &str, count: usize) -> LocalCluster {
     let variables = "etcd_scheme=http\netcd_install=archive\netcd_archive=archives\n";
     let cluster = LocalCluster::prepare(3, variables);
     fill(&cluster.sandbox.path().join("archives"), &[version]);
-    stdout(
-        &cluster.sandbox,
-        &format!("exec deploy -i {count}.inv --yes -q"),
-    );
+    stdout(&cluster.sandbox, &format!("exec deploy -i {count}.inv --yes -q"));
     put(&cluster, "key", "kept");
     cluster
 }
@@ -39,11 +36,7 @@ fn wait_until(holds: impl Fn() -> bool) {
 #[track_caller]
 fn assert_serves(cluster: &LocalCluster, voters: usize, options: &[&str]) {
     let ask = |words: [&str; 2]| {
-        etcdctl(
-            cluster,
-            &[&words, options, &["--command-timeout=30s"]].concat(),
-            b"",
-        )
+        etcdctl(cluster, &[&words, options, &["--command-timeout=30s"]].concat(), b"")
     };
     assert_eq!(ask(["get", "key"]), "key\nkept\n");
     assert_eq!(ask(["member", "list"]).matches(", false").count(), voters);
@@ -55,10 +48,7 @@ fn recovers_the_majority_of_a_restored_cluster_twice() {
     let cluster = deploy("3.6.17", 3);
     let sandbox = &cluster.sandbox;
     stdout(sandbox, "exec backup -i 3.inv --yes -q");
-    stdout(
-        sandbox,
-        "exec restore -i 3.inv --yes -q --override restore-over-live --reason test",
-    );
+    stdout(sandbox, "exec restore -i 3.inv --yes -q --override restore-over-live --reason test");
     for lost in [[2, 3], [1, 2]] {
         for n in lost {
             lose_data(&cluster, n);
@@ -76,15 +66,8 @@ fn learner_with_password() -> LocalCluster {
     let settings = fs::read_to_string(sandbox.path().join("e2/etcd.conf")).unwrap();
     stdout(sandbox, "exec scale-down -i 2.inv --yes -q -e member=etcd2");
     let peer = format!("--peer-urls=http://127.0.0.1:{}", cluster.ports[1].1);
-    etcdctl(
-        &cluster,
-        &["member", "add", "etcd2", "--learner", &peer],
-        b"",
-    );
-    sandbox.write(
-        "e2/etcd.conf",
-        settings.replace("STATE=new", "STATE=existing").as_bytes(),
-    );
+    etcdctl(&cluster, &["member", "add", "etcd2", "--learner", &peer], b"");
+    sandbox.write("e2/etcd.conf", settings.replace("STATE=new", "STATE=existing").as_bytes());
     start(&cluster, 2);
     wait_until(|| etcdctl(&cluster, &["member", "list"], b"").contains("started, etcd2"));
     etcdctl(&cluster, &["user", "add", "root:secret"], b"");
@@ -106,10 +89,7 @@ fn finishes_the_join_of_a_learner_with_a_password() {
     sandbox.write("password", b"wrong");
     let status = run(sandbox, "status -i login.inv");
     let text = status.stdout + &status.stderr;
-    assert!(
-        text.contains("password") && !text.contains("learner"),
-        "{text}"
-    );
+    assert!(text.contains("password") && !text.contains("learner"), "{text}");
     sandbox.write("password", b"secret");
     stdout(sandbox, "repair -i login.inv --yes -q");
     assert_serves(&cluster, 2, &["--user=root:secret"]);

@@ -28,10 +28,7 @@ const FLOWS: [(&str, &str); 8] = [
     ("@", "{{ given }}"),
     (r#"{"user": "ops", "password": @}"#, "{{ given.password }}"),
     (r#"{"prod": {"word": @}}"#, "{{ given[stage].word }}"),
-    (
-        r#"[{"word": @}]"#,
-        "{{ given | map(attribute='word') | first }}",
-    ),
+    (r#"[{"word": @}]"#, "{{ given | map(attribute='word') | first }}"),
     ("@", "{{ copy | b64encode | b64decode }}"),
     ("@", "{{ lookup('vars', 'giv' ~ 'en') }}"),
     ("@", "{{ hostvars.h2.given if stage == 'prod' else omit }}"),
@@ -65,10 +62,8 @@ fn plant(fixture: &Fixture, source: Source, shape: &str) -> Vec<String> {
     let file = format!("ansible_pipelining: 1\nansible_pipelining: 2\ngiven: {value}\n");
     write("word.txt", MARKER);
     write("password.txt", "right password");
-    let mut options = vec![
-        "-estage=prod".to_owned(),
-        "--vault-password-file=password.txt".to_owned(),
-    ];
+    let mut options =
+        vec!["-estage=prod".to_owned(), "--vault-password-file=password.txt".to_owned()];
     match source {
         Source::ExtraPair if shape == "@" => options.push(format!("-egiven={MARKER}")),
         Source::ExtraPair | Source::ExtraJson => options.push(format!("-e{{\"given\": {value}}}")),
@@ -76,13 +71,12 @@ fn plant(fixture: &Fixture, source: Source, shape: &str) -> Vec<String> {
             write("more.yml", &file);
             options.push("-e@more.yml".to_owned());
         }
-        Source::HostVars => ["host_vars/h1", "host_vars/h2"]
-            .into_iter()
-            .for_each(|name| write(name, &file)),
-        Source::Inventory => write(
-            "web.inv",
-            &format!("{}given={value}\n", fixture.text_of("web.inv")),
-        ),
+        Source::HostVars => {
+            ["host_vars/h1", "host_vars/h2"].into_iter().for_each(|name| write(name, &file))
+        }
+        Source::Inventory => {
+            write("web.inv", &format!("{}given={value}\n", fixture.text_of("web.inv")))
+        }
         _ => write("group_vars/web", &file),
     }
     options
@@ -112,39 +106,21 @@ fn check(source: Source, (shape, template): (&str, &str), usage: &str) {
     };
     // Without a runbook, nothing says that `key` is a secret.
     if usage != "key" {
-        assert!(
-            run(0, "vars h1 -i web.inv").contains("site = \"prod\""),
-            "{case}"
-        );
+        assert!(run(0, "vars h1 -i web.inv").contains("site = \"prod\""), "{case}");
         run(0, "inventory list -i web.inv");
     }
     run(0, "plan own.etcdrb -i web.inv --format html");
-    run(
-        0,
-        "plan own.etcdrb -i web.inv --format markdown -o saved.plan",
-    );
+    run(0, "plan own.etcdrb -i web.inv --format markdown -o saved.plan");
     let stopped = run(2, "exec saved.plan -vvv");
-    assert_eq!(
-        stopped.contains("with a password"),
-        usage == USES[0],
-        "{case}"
-    );
+    assert_eq!(stopped.contains("with a password"), usage == USES[0], "{case}");
     let on_hosts = Command::new("grep")
         .args(["-rl", MARKER, &format!("/var/lib/runbook/{}", fixture.name)])
         .output();
-    assert_eq!(
-        String::from_utf8_lossy(&on_hosts.unwrap().stdout),
-        "",
-        "{case}"
-    );
+    assert_eq!(String::from_utf8_lossy(&on_hosts.unwrap().stdout), "", "{case}");
     fs::remove_file(sandbox.path().join("stop")).unwrap();
     run(0, "resume last --format jsonl");
     run(0, "show last");
-    assert_eq!(
-        fixture.text_of("h1.key") == MARKER,
-        usage == "key",
-        "{case}"
-    );
+    assert_eq!(fixture.text_of("h1.key") == MARKER, usage == "key", "{case}");
     for (name, content) in sandbox.tree() {
         let may_have_it = inputs.contains_key(&name) || name.ends_with(".key");
         assert!(
@@ -157,23 +133,10 @@ fn check(source: Source, (shape, template): (&str, &str), usage: &str) {
 /// Over all rounds, each source meets each flow and each use.
 fn check_round(round: usize) {
     use Source::*;
-    let sources = [
-        ExtraFile,
-        ExtraJson,
-        ExtraPair,
-        GroupVars,
-        HostVars,
-        Inventory,
-        Environment,
-        File,
-        Vault,
-    ];
+    let sources =
+        [ExtraFile, ExtraJson, ExtraPair, GroupVars, HostVars, Inventory, Environment, File, Vault];
     for (n, source) in sources.into_iter().enumerate() {
-        check(
-            source,
-            FLOWS[(2 + n + round) % FLOWS.len()],
-            USES[(n + 2 * round) % USES.len()],
-        );
+        check(source, FLOWS[(2 + n + round) % FLOWS.len()], USES[(n + 2 * round) % USES.len()]);
     }
 }
 
@@ -193,10 +156,7 @@ fn each_source_stays_hidden_in_each_flow() {
 fn a_password_is_neither_a_plain_parameter_nor_part_of_a_unit() {
     let fixture = Fixture::with_lines("marker", &RUNBOOK.replace("secret", "string"));
     fixture.sandbox.write("templates/key.j2", b"{{ key }}");
-    fixture.sandbox.write(
-        "group_vars/all",
-        b"ansible_password: '{{ key }}'\nkey: canary-5d1",
-    );
+    fixture.sandbox.write("group_vars/all", b"ansible_password: '{{ key }}'\nkey: canary-5d1");
     for options in [&[][..], &["-ekey=canary-5d1"]] {
         let refused = fixture.own("plan", options);
         refused.assert_stderr(10, &["is used as a password", "the type `secret`"]);
@@ -212,39 +172,22 @@ fn a_password_is_neither_a_plain_parameter_nor_part_of_a_unit() {
         "local.inv",
         "-ekey=canary-5d1",
     ];
-    fixture
-        .sandbox
-        .runbook(&schedule)
-        .assert_stderr(64, &["`key` is a secret"]);
+    fixture.sandbox.runbook(&schedule).assert_stderr(64, &["`key` is a secret"]);
 }
 
 #[test]
 fn the_command_for_a_saved_plan_passes_the_file_of_secrets_again() {
     let fixture = Fixture::with_lines("marker", RUNBOOK);
     fixture.sandbox.write("templates/key.j2", b"{{ key }}");
-    fixture
-        .sandbox
-        .write("group_vars/all", b"key: '{{ login.word }}'");
-    fixture
-        .sandbox
-        .write("more.yml", b"login: {word: canary-5d1}\ndir: .");
-    let review = fixture
-        .own(
-            "plan",
-            &["-e@more.yml", "-o", "a.plan", "--format", "markdown"],
-        )
-        .stdout;
+    fixture.sandbox.write("group_vars/all", b"key: '{{ login.word }}'");
+    fixture.sandbox.write("more.yml", b"login: {word: canary-5d1}\ndir: .");
+    let review =
+        fixture.own("plan", &["-e@more.yml", "-o", "a.plan", "--format", "markdown"]).stdout;
     fixture
         .sandbox
         .runbook(&["exec", "a.plan"])
         .assert_stderr(64, &["`-e login`, whose value isn't stored"]);
-    let command = review[review.find("exec a.plan").unwrap()..]
-        .split(['\n', '`'])
-        .next()
-        .unwrap();
-    fixture
-        .sandbox
-        .runbook(&Vec::from_iter(command.split(' ')))
-        .assert_stderr(0, &[]);
+    let command = review[review.find("exec a.plan").unwrap()..].split(['\n', '`']).next().unwrap();
+    fixture.sandbox.runbook(&Vec::from_iter(command.split(' '))).assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("h1.key"), MARKER);
 }

@@ -22,11 +22,7 @@ fn fixture() -> Fixture {
 
 #[track_caller]
 fn assert_no_secret(text: &str) {
-    for part in [
-        "canary".to_owned(),
-        sha256(OLD.as_bytes()),
-        sha256(NEW.as_bytes()),
-    ] {
+    for part in ["canary".to_owned(), sha256(OLD.as_bytes()), sha256(NEW.as_bytes())] {
         assert!(!text.contains(&part), "{part} is in {text}");
     }
 }
@@ -39,15 +35,7 @@ fn plans_and_journals_have_neither_text_nor_digest() {
     let refused = fixture.own("exec", &["-e", NEW, "--diff"]);
     refused.assert_stderr(3, &["runbook didn't write"]);
     assert_no_secret(&refused.stderr);
-    let words = [
-        "-e",
-        NEW,
-        "--diff",
-        "--override",
-        "replace-files",
-        "--reason",
-        "test",
-    ];
+    let words = ["-e", NEW, "--diff", "--override", "replace-files", "--reason", "test"];
     for format in ["human", "markdown", "html", "json"] {
         let plan = fixture.own("plan", &[&words[..], &["--format", format]].concat());
         assert!(plan.stdout.contains("secret"), "{}", plan.stderr);
@@ -56,23 +44,17 @@ fn plans_and_journals_have_neither_text_nor_digest() {
     fixture.own("plan", &[&words[..], &["-o", "a.plan"]].concat());
     assert_no_secret(&fixture.text_of("a.plan"));
 
-    sandbox
-        .runbook(&["exec", "a.plan", "-e", "key=other"])
-        .assert_stderr(8, &["fingerprint"]);
+    sandbox.runbook(&["exec", "a.plan", "-e", "key=other"]).assert_stderr(8, &["fingerprint"]);
     let run = sandbox.runbook(&["exec", "a.plan", "-e", NEW, "-vvv"]);
     run.assert_stderr(0, &[]);
     assert_no_secret(&run.stderr);
     assert_eq!(fixture.text_of("h1.key"), NEW);
     let mut files = sandbox.tree().into_iter();
-    let (_, journal) = files
-        .find(|(path, _)| path.ends_with("journal.jsonl"))
-        .unwrap();
+    let (_, journal) = files.find(|(path, _)| path.ends_with("journal.jsonl")).unwrap();
     assert_no_secret(&String::from_utf8(journal).unwrap());
 
     // The host remembers that the file is secret, for runbooks that don't know.
-    let plain = fixture
-        .text_of("own.etcdrb")
-        .replace(": secret", ": string");
+    let plain = fixture.text_of("own.etcdrb").replace(": secret", ": string");
     sandbox.write("own.etcdrb", plain.as_bytes());
     fixture.own("plan", &["-e", "key=none", "-o", "b.plan"]);
     assert_no_secret(&fixture.text_of("b.plan"));
@@ -84,11 +66,7 @@ fn resume_needs_the_same_secret() {
     fixture.sandbox.write("stop", b"");
     fixture.own("exec", &["-e", NEW]).assert_stderr(2, &[]);
     std::fs::remove_file(fixture.sandbox.path().join("stop")).unwrap();
-    let resume = |words: &[&str]| {
-        fixture
-            .sandbox
-            .runbook(&[&["resume", "last"], words].concat())
-    };
+    let resume = |words: &[&str]| fixture.sandbox.runbook(&[&["resume", "last"], words].concat());
     resume(&[]).assert_stderr(10, &["needs the secret `key`", "-e @FILE"]);
     resume(&["-e", OLD]).assert_stderr(10, &["isn't the one"]);
     resume(&["-e", NEW, "-e", "dir=/"]).assert_stderr(64, &["`dir` isn't a secret"]);
@@ -99,20 +77,12 @@ fn resume_needs_the_same_secret() {
 #[test]
 fn hosts_can_have_their_own_secrets_in_the_inventory() {
     let fixture = fixture();
-    let hosts = fixture
-        .text_of("web.inv")
-        .replace("h1\nh2", &format!("h1 {OLD}\nh2 {NEW}"));
+    let hosts = fixture.text_of("web.inv").replace("h1\nh2", &format!("h1 {OLD}\nh2 {NEW}"));
     fixture.sandbox.write("web.inv", hosts.as_bytes());
     fixture.own("plan", &["-o", "a.plan"]);
     assert_no_secret(&fixture.text_of("a.plan"));
-    fixture
-        .sandbox
-        .runbook(&["exec", "a.plan"])
-        .assert_stderr(0, &[]);
-    assert_eq!(
-        [fixture.text_of("h1.key"), fixture.text_of("h2.key")],
-        [OLD, NEW]
-    );
+    fixture.sandbox.runbook(&["exec", "a.plan"]).assert_stderr(0, &[]);
+    assert_eq!([fixture.text_of("h1.key"), fixture.text_of("h2.key")], [OLD, NEW]);
 }
 
 #[test]
@@ -122,9 +92,7 @@ fn only_the_last_change_can_be_rolled_back() {
         let output = fixture.own("exec", &["-e", key, "--format", "plain"]);
         output.assert_stderr(0, &[]);
         let text = output.stdout + &output.stderr;
-        let id = text
-            .split_whitespace()
-            .find(|word| word.contains("Z-secret"));
+        let id = text.split_whitespace().find(|word| word.contains("Z-secret"));
         id.unwrap().to_owned()
     });
     let files = fixture.sandbox.tree();
@@ -172,21 +140,13 @@ fn a_borrowed_ca_key_is_never_written_and_its_successor_stays() {
     assert_eq!(copies(), [on_host.display().to_string()]);
 
     std::fs::remove_file(&on_host).unwrap();
-    sandbox
-        .runbook(&["resume", "last", "--yes"])
-        .assert_stderr(10, &["needs the CA's key"]);
+    sandbox.runbook(&["resume", "last", "--yes"]).assert_stderr(10, &["needs the CA's key"]);
     assert_eq!(cluster.voters().len(), 1);
 
     std::fs::write(&on_host, &key).unwrap();
-    sandbox
-        .runbook(&["resume", "last", "--yes"])
-        .assert_stderr(3, &["give the new `ca.crt`"]);
+    sandbox.runbook(&["resume", "last", "--yes"]).assert_stderr(3, &["give the new `ca.crt`"]);
     cluster.succeeds(&["resume", "last", "--yes"]);
     assert_eq!(cluster.voters().len(), 3);
-    assert!(
-        copies()
-            .iter()
-            .all(|path| path.contains("/e1/") || path.contains("/.local/"))
-    );
+    assert!(copies().iter().all(|path| path.contains("/e1/") || path.contains("/.local/")));
     assert_ne!(std::fs::read_to_string(own).unwrap(), key);
 }

@@ -42,19 +42,10 @@ fn restore_after(cluster: &LocalCluster, line: &str, more: &[&str]) -> CommandOu
 #[test]
 fn settings_from_any_file_verb_survive_a_restore() {
     let cluster = cluster();
-    let copy = format!(
-        "copy \"{}/new.env\" to member.config",
-        cluster.sandbox.path().display()
-    );
+    let copy = format!("copy \"{}/new.env\" to member.config", cluster.sandbox.path().display());
     for (line, added) in [
-        (
-            "upload \"new.env\" to member.config",
-            "ETCD_SNAPSHOT_COUNT=5000",
-        ),
-        (
-            "line \"ETCD_MAX_WALS=7\" in member.config",
-            "ETCD_MAX_WALS=7",
-        ),
+        ("upload \"new.env\" to member.config", "ETCD_SNAPSHOT_COUNT=5000"),
+        ("line \"ETCD_MAX_WALS=7\" in member.config", "ETCD_MAX_WALS=7"),
         (&copy, "ETCD_MAX_SNAPSHOTS=8"),
         ("upload \"new.env\" to member.config", "OTHER=tiger4711"),
     ] {
@@ -67,20 +58,11 @@ fn settings_from_any_file_verb_survive_a_restore() {
         let pid = cluster.pid(1).unwrap();
         let running = std::fs::read_to_string(format!("/proc/{pid}/environ")).unwrap();
         for setting in [RETENTION, added] {
-            assert!(
-                running.split('\0').any(|found| found == setting),
-                "{line}: {setting}"
-            );
+            assert!(running.split('\0').any(|found| found == setting), "{line}: {setting}");
         }
     }
-    for (path, bytes) in cluster
-        .sandbox
-        .tree_where(|path| path.starts_with("state/"))
-    {
-        assert!(
-            !String::from_utf8_lossy(&bytes).contains("tiger4711"),
-            "{path}"
-        );
+    for (path, bytes) in cluster.sandbox.tree_where(|path| path.starts_with("state/")) {
+        assert!(!String::from_utf8_lossy(&bytes).contains("tiger4711"), "{path}");
     }
 }
 
@@ -90,18 +72,11 @@ fn a_run_that_would_lose_settings_stops_or_says_so() {
     let cluster = cluster();
     let (upload, before) = ("upload \"new.env\" to member.config", settings(&cluster));
 
-    cluster
-        .sandbox
-        .write("new.env", &[before.as_bytes(), b"# caf\xe9\n"].concat());
+    cluster.sandbox.write("new.env", &[before.as_bytes(), b"# caf\xe9\n"].concat());
     restore_after(&cluster, upload, &[]).assert_stderr(10, &["the plan can't read them"]);
     let replaced = ["--dry-run", "--override", "replace-files"];
     let plan = restore_after(&cluster, upload, &replaced);
-    assert!(
-        plan.stdout.contains("keep a copy of"),
-        "{}{}",
-        plan.stdout,
-        plan.stderr
-    );
+    assert!(plan.stdout.contains("keep a copy of"), "{}{}", plan.stdout, plan.stderr);
 
     let line = "line \"ETCD_MAX_WALS=7\" in member.config";
     let extra = format!("etcd_extra={RETENTION}");
@@ -110,12 +85,7 @@ fn a_run_that_would_lose_settings_stops_or_says_so() {
 
     let line = "line \"ETCD_CLIENT_CERT_AUTH=false\" in member.config";
     let plan = restore_after(&cluster, line, &["--dry-run"]);
-    assert!(
-        plan.stdout.contains("sets ETCD_CLIENT_CERT_AUTH"),
-        "{}{}",
-        plan.stdout,
-        plan.stderr
-    );
+    assert!(plan.stdout.contains("sets ETCD_CLIENT_CERT_AUTH"), "{}{}", plan.stdout, plan.stderr);
 
     let shell = |command: &str| format!("shell \"{command} {{member.config}}\" leaves etcd");
     restore_after(&cluster, &shell("wc -l"), &[]).assert_stderr(0, &[]);

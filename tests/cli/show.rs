@@ -13,10 +13,7 @@ const RUNBOOK: &str = r#"runbook greet {
 fn sandbox() -> Sandbox {
     let sandbox = Sandbox::new();
     sandbox.write("greet.etcdrb", RUNBOOK.as_bytes());
-    sandbox.write(
-        "shown.inv",
-        b"[shown]\nh1\nh2\n[shown:vars]\nansible_connection=local\n",
-    );
+    sandbox.write("shown.inv", b"[shown]\nh1\nh2\n[shown:vars]\nansible_connection=local\n");
     sandbox
 }
 
@@ -30,31 +27,14 @@ fn shows_a_finished_run_in_every_format() {
         ("json", vec!["run-ended", "work-ended"]),
         (
             "markdown",
-            vec![
-                "## DONE: `greet`",
-                "1 of 1 steps done",
-                "**Say it**: done in",
-                "runbook show ",
-            ],
+            vec!["## DONE: `greet`", "1 of 1 steps done", "**Say it**: done in", "runbook show "],
         ),
-        (
-            "html",
-            vec![
-                "<!doctype html>",
-                "Timeline, as it ran",
-                "1 of 1 steps done",
-                "h2",
-            ],
-        ),
+        ("html", vec!["<!doctype html>", "Timeline, as it ran", "1 of 1 steps done", "h2"]),
     ] {
         let output = sandbox.runbook(&["show", "last", "--format", format]);
         assert_eq!(output.code, 0, "{format}: {}", output.stderr);
         for word in words {
-            assert!(
-                output.stdout.contains(word),
-                "{format}: no {word} in {}",
-                output.stdout
-            );
+            assert!(output.stdout.contains(word), "{format}: no {word} in {}", output.stdout);
         }
     }
     sandbox

@@ -22,74 +22,36 @@ master1
 /// Arguments of shipped runbooks. Each is simulated once with each row, or once without arguments
 /// if it isn't listed.
 const ARGUMENTS: &[(&str, &[&[&str]])] = &[
-    (
-        "restore.etcdrb",
-        &[
-            &[],
-            &["--override", "restore-over-live", "--reason", "a drill"],
-        ],
-    ),
-    (
-        "restore-keys.etcdrb",
-        &[&["-e", "prefix=registry/ changed=overwrite extra=delete"]],
-    ),
+    ("restore.etcdrb", &[&[], &["--override", "restore-over-live", "--reason", "a drill"]]),
+    ("restore-keys.etcdrb", &[&["-e", "prefix=registry/ changed=overwrite extra=delete"]]),
     ("scale-down.etcdrb", &[&["-e", "member=etcd3"]]),
     ("replace.etcdrb", &[&["-e", "member=etcd3"]]),
-    (
-        "maintain.etcdrb",
-        &[&["-e", "compact=true", "-e", "keep=1", "-e", "reclaim=1B"]],
-    ),
+    ("maintain.etcdrb", &[&["-e", "compact=true", "-e", "keep=1", "-e", "reclaim=1B"]]),
     ("recover-nospace.etcdrb", &[&["-e", "keep=1"]]),
     ("rotate-certs.etcdrb", &[&["-e", "force=true"]]),
     ("upgrade.etcdrb", &[&["-e", "version=3.5.16"]]),
     ("downgrade.etcdrb", &[&["-e", "version=3.6.17"]]),
-    (
-        "configure.etcdrb",
-        &[&["-e", "set=snapshot-count=5000,log-level=warn"]],
-    ),
+    ("configure.etcdrb", &[&["-e", "set=snapshot-count=5000,log-level=warn"]]),
     ("enable-auth.etcdrb", &[&["-e", "root_password=sesame"]]),
     ("move-data.etcdrb", &[&["-e", "to=/mnt/ssd/etcd"]]),
     ("preflight.etcdrb", &[&["-e", "size=small"]]),
 ];
 
 /// Libraries that shipped runbooks import.
-const LIBRARY: &[&str] = &[
-    "lib/members.etcdrb",
-    "lib/membership.etcdrb",
-    "lib/versions.etcdrb",
-];
+const LIBRARY: &[&str] = &["lib/members.etcdrb", "lib/membership.etcdrb", "lib/versions.etcdrb"];
 
 /// An edit that makes a shipped runbook unsafe, in its own text or in a library, and the error code
 /// with which `check` refuses it. Unsafe runbooks that `check` accepts have their own tests.
 const UNSAFE: &[(&str, (&str, &str), &str)] = &[
     (
         "deploy.etcdrb",
-        (
-            "configure member state existing",
-            "configure member state new",
-        ),
+        ("configure member state existing", "configure member state new"),
         "new_state_formed",
     ),
-    (
-        "restore.etcdrb",
-        ("      require all-stopped(members)\n", ""),
-        "data_while_running",
-    ),
-    (
-        "restore-keys.etcdrb",
-        ("  ensure snapshot-verified(to)\n", ""),
-        "keys_unsaved",
-    ),
-    (
-        "scale-up.etcdrb",
-        ("add-member as learner", "add-member as voter"),
-        "voter_added",
-    ),
-    (
-        "scale-up.etcdrb",
-        ("on newcomers rolling 1", "on newcomers parallel"),
-        "second_add",
-    ),
+    ("restore.etcdrb", ("      require all-stopped(members)\n", ""), "data_while_running"),
+    ("restore-keys.etcdrb", ("  ensure snapshot-verified(to)\n", ""), "keys_unsaved"),
+    ("scale-up.etcdrb", ("add-member as learner", "add-member as voter"), "voter_added"),
+    ("scale-up.etcdrb", ("on newcomers rolling 1", "on newcomers parallel"), "second_add"),
     (
         "scale-down.etcdrb",
         ("    require removal-safe(members, alive)\n", ""),
@@ -113,61 +75,17 @@ const UNSAFE: &[(&str, (&str, &str), &str)] = &[
         ("chosen rolling 1 leader last", "chosen parallel"),
         "membership_at_once",
     ),
-    (
-        "maintain.etcdrb",
-        ("    require quorum-safe(members, unless-single)\n", ""),
-        "pauses_voters",
-    ),
-    (
-        "recover-nospace.etcdrb",
-        ("    defragment\n", ""),
-        "disarm_first",
-    ),
-    (
-        "configure.etcdrb",
-        ("    require quorum-safe(unless-single)\n", ""),
-        "stops_voters",
-    ),
-    (
-        "enable-tls.etcdrb",
-        ("    require quorum-safe(unless-single)\n", ""),
-        "stops_voters",
-    ),
-    (
-        "move-data.etcdrb",
-        ("    require quorum-safe(unless-single)\n", ""),
-        "stops_voters",
-    ),
-    (
-        "enable-auth.etcdrb",
-        ("root_password: secret", "root_password: string"),
-        "wrong_type",
-    ),
-    (
-        "set-quota.etcdrb",
-        ("    require quorum-safe(unless-single)\n", ""),
-        "stops_voters",
-    ),
-    (
-        "convert.etcdrb",
-        ("    require quorum-safe(unless-single)\n", ""),
-        "stops_voters",
-    ),
-    (
-        "upgrade.etcdrb",
-        ("chosen rolling 1 leader last", "chosen parallel"),
-        "stops_voters",
-    ),
-    (
-        "downgrade.etcdrb",
-        ("chosen rolling 1 leader last", "chosen parallel"),
-        "stops_voters",
-    ),
-    (
-        "recover-majority.etcdrb",
-        ("on newcomers rolling 1", "on newcomers parallel"),
-        "second_add",
-    ),
+    ("maintain.etcdrb", ("    require quorum-safe(members, unless-single)\n", ""), "pauses_voters"),
+    ("recover-nospace.etcdrb", ("    defragment\n", ""), "disarm_first"),
+    ("configure.etcdrb", ("    require quorum-safe(unless-single)\n", ""), "stops_voters"),
+    ("enable-tls.etcdrb", ("    require quorum-safe(unless-single)\n", ""), "stops_voters"),
+    ("move-data.etcdrb", ("    require quorum-safe(unless-single)\n", ""), "stops_voters"),
+    ("enable-auth.etcdrb", ("root_password: secret", "root_password: string"), "wrong_type"),
+    ("set-quota.etcdrb", ("    require quorum-safe(unless-single)\n", ""), "stops_voters"),
+    ("convert.etcdrb", ("    require quorum-safe(unless-single)\n", ""), "stops_voters"),
+    ("upgrade.etcdrb", ("chosen rolling 1 leader last", "chosen parallel"), "stops_voters"),
+    ("downgrade.etcdrb", ("chosen rolling 1 leader last", "chosen parallel"), "stops_voters"),
+    ("recover-majority.etcdrb", ("on newcomers rolling 1", "on newcomers parallel"), "second_add"),
     (
         "preflight.etcdrb",
         (
@@ -184,34 +102,15 @@ const UNSAFE: &[(&str, (&str, &str), &str)] = &[
         ),
         "stops_voters",
     ),
-    (
-        "rotate-ca.etcdrb",
-        ("  irreversible confirm \"Drop", "  confirm \"Drop"),
-        "ca_reversible",
-    ),
+    ("rotate-ca.etcdrb", ("  irreversible confirm \"Drop", "  confirm \"Drop"), "ca_reversible"),
     (
         "retire.etcdrb",
-        (
-            "on failure { pause }",
-            "step \"Stop\" on members { service etcd stopped }",
-        ),
+        ("on failure { pause }", "step \"Stop\" on members { service etcd stopped }"),
         "stops_voters",
     ),
-    (
-        "start.etcdrb",
-        ("service etcd running", "service etcd restarted"),
-        "stops_voters",
-    ),
-    (
-        "recover-corrupt.etcdrb",
-        ("disarm corrupt", "service etcd restarted"),
-        "stops_voters",
-    ),
-    (
-        "rolling-restart.etcdrb",
-        ("rolling 1 leader last", "parallel"),
-        "stops_voters",
-    ),
+    ("start.etcdrb", ("service etcd running", "service etcd restarted"), "stops_voters"),
+    ("recover-corrupt.etcdrb", ("disarm corrupt", "service etcd restarted"), "stops_voters"),
+    ("rolling-restart.etcdrb", ("rolling 1 leader last", "parallel"), "stops_voters"),
 ];
 
 fn playbooks() -> std::path::PathBuf {
@@ -262,9 +161,7 @@ fn findings(runbook: &str, edits: &[(&str, &str)], faults: &str) -> Vec<Value> {
 fn assert_check_refuses(runbook: &str, edits: &[(&str, &str)], code: &str) {
     let sandbox = sandbox();
     sandbox.write("own.etcdrb", edited(runbook, edits).as_bytes());
-    sandbox
-        .runbook(&["check", "own.etcdrb"])
-        .assert_stderr(10, &[code]);
+    sandbox.runbook(&["check", "own.etcdrb"]).assert_stderr(10, &[code]);
     let output = simulate(&sandbox, "own.etcdrb", &[]);
     output.assert_stderr(10, &[code]);
 }
@@ -296,9 +193,7 @@ fn check_refuses_unsafe_edits_of_shipped_runbooks() {
         let file = file.unwrap_or_else(|| panic!("`{}` is not in {name}", edit.0));
         let path = own.map_or(file, |_| "own.etcdrb");
         sandbox.write(path, edited(file, &[*edit]).as_bytes());
-        sandbox
-            .runbook(&["check", "own.etcdrb"])
-            .assert_stderr(10, &[code]);
+        sandbox.runbook(&["check", "own.etcdrb"]).assert_stderr(10, &[code]);
         simulate(&sandbox, "own.etcdrb", &[]).assert_stderr(10, &[code]);
     }
     // Backups have their own test, because their unsafe edit only shows under faults.
@@ -316,16 +211,11 @@ fn the_simulated_control_node_has_the_inventorys_archives() {
         let inventory = INVENTORY.replace("[etcd:vars]\n", &variables);
         sandbox.write("three.inv", inventory.as_bytes());
 
-        for (runbook, value) in [
-            ("deploy.etcdrb", "cert_days=30"),
-            ("replace.etcdrb", "member=etcd3"),
-        ] {
+        for (runbook, value) in
+            [("deploy.etcdrb", "cert_days=30"), ("replace.etcdrb", "member=etcd3")]
+        {
             let output = simulate(&sandbox, runbook, &["--faults", "20", "-e", value]);
-            assert_eq!(
-                output.code, 0,
-                "{archive}: {}{}",
-                output.stdout, output.stderr
-            );
+            assert_eq!(output.code, 0, "{archive}: {}{}", output.stdout, output.stderr);
         }
     }
 }
@@ -383,11 +273,8 @@ fn assert_breaks_no_rule(name: &str) {
     let row = ARGUMENTS.iter().find(|(runbook, _)| *runbook == name);
     for more in row.map_or(&[&[] as &[&str]] as &[_], |(_, rows)| rows) {
         let sandbox = sandbox();
-        let output = simulate(
-            &sandbox,
-            name,
-            &[&["--faults", "200", "--seed", "20"], *more].concat(),
-        );
+        let output =
+            simulate(&sandbox, name, &[&["--faults", "200", "--seed", "20"], *more].concat());
         let report = report(&output);
         assert_eq!(output.code, 0, "{report:#}");
         assert_eq!(report["broken"], 0);
@@ -416,9 +303,7 @@ fn real_certificates_break_no_rule() {
         hosts.collect::<String>()
     );
     sandbox.write("local.inv", hosts.as_bytes());
-    sandbox
-        .runbook(&["exec", "issue.etcdrb", "-i", "local.inv"])
-        .assert_stderr(0, &[]);
+    sandbox.runbook(&["exec", "issue.etcdrb", "-i", "local.inv"]).assert_stderr(0, &[]);
     crate::support::remove_receipts(&name);
     assert!(sandbox.path().join("pki/prod/etcd3/peer.crt").exists());
 
@@ -457,10 +342,7 @@ fn refuses_a_restore_that_can_be_rolled_back_after_the_start() {
 #[test]
 fn restore_that_only_pauses_breaks_no_rule() {
     let sandbox = sandbox();
-    let text = edited(
-        "restore.etcdrb",
-        &[("rollback before irreversible, else pause", "pause")],
-    );
+    let text = edited("restore.etcdrb", &[("rollback before irreversible, else pause", "pause")]);
     sandbox.write("own.etcdrb", text.as_bytes());
     let output = simulate(&sandbox, "own.etcdrb", &["--faults", "300"]);
     let report = report(&output);
@@ -472,10 +354,7 @@ fn restore_that_only_pauses_breaks_no_rule() {
 fn finds_a_restore_that_never_ends() {
     let findings = findings(
         "restore.etcdrb",
-        &[(
-            "step \"Start etcd\" on members parallel",
-            "step \"Start etcd\" on members rolling 1",
-        )],
+        &[("step \"Start etcd\" on members parallel", "step \"Start etcd\" on members rolling 1")],
         "10",
     );
     assert_eq!(findings[0]["rule"], "end");
@@ -485,17 +364,9 @@ fn finds_a_restore_that_never_ends() {
 
 #[test]
 fn finds_an_unverified_backup() {
-    let findings = findings(
-        "backup.etcdrb",
-        &[("  ensure snapshot-verified\n", "")],
-        "100",
-    );
+    let findings = findings("backup.etcdrb", &[("  ensure snapshot-verified\n", "")], "100");
     assert_eq!(findings[0]["rule"], "outcome");
-    assert!(
-        findings[0]["seen"]
-            .to_string()
-            .contains("isn't a valid snapshot")
-    );
+    assert!(findings[0]["seen"].to_string().contains("isn't a valid snapshot"));
 }
 
 #[test]
@@ -536,11 +407,7 @@ fn finds_a_loss_of_quorum_when_the_guard_is_overridden() {
     let findings = report["findings"].as_array().unwrap();
     let quorum = findings.iter().find(|f| f["rule"] == "quorum").unwrap();
     assert_eq!(quorum["start"], "one member down");
-    assert!(
-        quorum["seen"]
-            .to_string()
-            .contains("Configure for restarts")
-    );
+    assert!(quorum["seen"].to_string().contains("Configure for restarts"));
 }
 
 #[runbook_test::needs(time)]
@@ -551,10 +418,7 @@ fn finds_peers_that_others_cannot_reach_yet() {
     let report = report(&output);
     assert_eq!(output.code, 0, "{report:#}");
     let starts = report["starts"].to_string();
-    assert!(
-        starts.contains("members that use http between peers"),
-        "{starts}"
-    );
+    assert!(starts.contains("members that use http between peers"), "{starts}");
 
     let findings = findings("member-update.etcdrb", &[("    trust-peers\n", "")], "10");
     assert_eq!(findings[0]["rule"], "peers");
@@ -569,14 +433,7 @@ fn same_seed_gives_the_same_findings() {
     sandbox.write("own.etcdrb", text.as_bytes());
     let first = simulate(&sandbox, "own.etcdrb", &["--faults", "150", "--seed", "3"]);
     for threads in ["1", "3"] {
-        let words = [
-            "simulate",
-            "own.etcdrb",
-            "-i",
-            "three.inv",
-            "--format",
-            "json",
-        ];
+        let words = ["simulate", "own.etcdrb", "-i", "three.inv", "--format", "json"];
         let words = [&words[..], &["--faults", "150", "--seed", "3"]].concat();
         let again = sandbox.runbook_with(&[("RAYON_NUM_THREADS", threads)], &words);
         assert_eq!(again.stdout, first.stdout, "{threads} threads");
@@ -603,11 +460,7 @@ fn writes_nothing_and_asks_nothing() {
         ("restore.etcdrb", &["-e", "snapshot=backup.db"]),
     ] {
         let output = simulate(&sandbox, runbook, &[&["--faults", "20"], more].concat());
-        assert_eq!(
-            output.code, 0,
-            "{runbook}: {}{}",
-            output.stdout, output.stderr
-        );
+        assert_eq!(output.code, 0, "{runbook}: {}{}", output.stdout, output.stderr);
         let report = report(&output);
         assert_eq!(report["stand_ins"], Value::Array(vec![]), "{runbook}");
     }
@@ -617,39 +470,19 @@ fn writes_nothing_and_asks_nothing() {
 #[test]
 fn simulates_missing_files_and_says_so() {
     let sandbox = sandbox();
-    let output = sandbox.runbook(&[
-        "simulate",
-        "restore.etcdrb",
-        "-i",
-        "three.inv",
-        "--faults",
-        "20",
-    ]);
+    let output =
+        sandbox.runbook(&["simulate", "restore.etcdrb", "-i", "three.inv", "--faults", "20"]);
     assert_eq!(output.code, 0, "{}", output.stderr);
     assert!(
-        output
-            .stdout
-            .contains("`snapshot` isn't set: using a snapshot of the simulated cluster")
+        output.stdout.contains("`snapshot` isn't set: using a snapshot of the simulated cluster")
     );
-    assert!(
-        output
-            .stdout
-            .contains("a healthy cluster: refused by quorum-lost(members)")
-    );
+    assert!(output.stdout.contains("a healthy cluster: refused by quorum-lost(members)"));
     assert!(output.stdout.contains("No schedule broke a rule."));
     let given = ["-e", "snapshot=none.db", "--faults", "20"];
     let output = simulate(&sandbox, "restore.etcdrb", &given);
-    assert!(
-        output
-            .stdout
-            .contains("none.db`: using a snapshot of the simulated cluster")
-    );
+    assert!(output.stdout.contains("none.db`: using a snapshot of the simulated cluster"));
     let output = simulate(&sandbox, "backup.etcdrb", &["--faults", "20"]);
-    assert!(
-        output.stdout.contains("without writing to it"),
-        "{}",
-        output.stdout
-    );
+    assert!(output.stdout.contains("without writing to it"), "{}", output.stdout);
 }
 
 #[test]

@@ -21,11 +21,7 @@ fn sandbox(lines: &str, test: &str) -> Sandbox {
 #[track_caller]
 fn succeeds(sandbox: &Sandbox, words: &[&str]) -> CommandOutput {
     let output = sandbox.runbook(words);
-    assert_eq!(
-        output.code, 0,
-        "{words:?}: {}{}",
-        output.stdout, output.stderr
-    );
+    assert_eq!(output.code, 0, "{words:?}: {}{}", output.stdout, output.stderr);
     output
 }
 
@@ -46,10 +42,7 @@ fn each_saves_a_backup_in_a_loop() {
 fn each_takes_a_members_value_in_a_called_runbooks_list() {
     let lines = r#"let quota = 2 * max(group(etcd), member.quota)
         run "configure.etcdrb" with set = ["quota-backend-bytes={quota}"]"#;
-    let sandbox = sandbox(
-        lines,
-        "expect done\nexpect member.quota == 4GiB on group(etcd)",
-    );
+    let sandbox = sandbox(lines, "expect done\nexpect member.quota == 4GiB on group(etcd)");
     succeeds(&sandbox, TEST);
     succeeds(&sandbox, SIMULATE);
     let plan = succeeds(&sandbox, OFFLINE).stdout;
@@ -59,17 +52,11 @@ fn each_takes_a_members_value_in_a_called_runbooks_list() {
 #[test]
 fn simulate_finds_a_state_for_a_downgrade_and_for_a_corrupt_alarm() {
     for (lines, state) in [
-        (
-            "run \"downgrade.etcdrb\" with version = \"3.5.16\"",
-            "a healthy cluster",
-        ),
+        ("run \"downgrade.etcdrb\" with version = \"3.5.16\"", "a healthy cluster"),
         ("run \"recover-corrupt.etcdrb\"", "CORRUPT alarm"),
     ] {
         let sandbox = sandbox(lines, "expect done");
-        sandbox.write(
-            "three.inv",
-            b"[etcd]\netcd[1:3]\n[etcd:vars]\netcd_version=3.6.17\n",
-        );
+        sandbox.write("three.inv", b"[etcd]\netcd[1:3]\n[etcd:vars]\netcd_version=3.6.17\n");
         let report = succeeds(&sandbox, SIMULATE).stdout;
         let is_tried = |line: &str| line.contains(state) && line.contains("schedules: done");
         assert!(report.lines().any(is_tried), "{report}");
@@ -80,10 +67,7 @@ fn simulate_finds_a_state_for_a_downgrade_and_for_a_corrupt_alarm() {
 fn simulate_names_the_later_runs_that_it_leaves_out() {
     let lines = "step \"Note\" on group(etcd) { directory \"/srv/a\" }\nthen run \"backup.etcdrb\"";
     let report = succeeds(&sandbox(lines, "expect done"), SIMULATE).stdout;
-    assert!(
-        report.contains("The later run `backup` wasn't simulated"),
-        "{report}"
-    );
+    assert!(report.contains("The later run `backup` wasn't simulated"), "{report}");
 }
 
 #[test]
@@ -135,28 +119,18 @@ fn a_runbook_that_is_done_without_its_key_starts_from_a_given_one() {
     let plan = succeeds(&sandbox, OFFLINE).stdout;
     assert!(!plan.contains("are down"), "{plan}");
     sandbox.runbook(SIMULATE).assert_stderr(3, &["--given"]);
-    succeeds(
-        &sandbox,
-        &[SIMULATE, &["--given", r#"key "/a" = "b""#]].concat(),
-    );
+    succeeds(&sandbox, &[SIMULATE, &["--given", r#"key "/a" = "b""#]].concat());
 }
 
 #[test]
 fn a_plan_says_if_it_leaves_writes_blocked() {
     for (lines, says_so) in [
-        (
-            r#"step "Say" on group(etcd) { print "{member.name}" }"#,
-            true,
-        ),
+        (r#"step "Say" on group(etcd) { print "{member.name}" }"#, true),
         (r#"run "recover-nospace.etcdrb""#, false),
     ] {
         let words = [OFFLINE, &["--given", "alarm nospace"]].concat();
         let plan = succeeds(&sandbox(lines, "expect done"), &words).stdout;
-        assert_eq!(
-            plan.contains("which this run doesn't clear"),
-            says_so,
-            "{plan}"
-        );
+        assert_eq!(plan.contains("which this run doesn't clear"), says_so, "{plan}");
     }
 }
 

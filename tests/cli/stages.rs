@@ -38,14 +38,8 @@ const PLACES: [(&str, Option<&str>); 12] = [
     ("run \"called.etcdrb\" with size = SIZE", None),
     ("run \"called.etcdrb\" with size = 1B when SIZE >= 0B", None),
     ("then run \"called.etcdrb\" with size = SIZE", None),
-    (
-        "for m in members { run \"called.etcdrb\" with size = SIZE }",
-        Some("m"),
-    ),
-    (
-        "for m in members { run \"maintain.etcdrb\" with reclaim = SIZE }",
-        Some("m"),
-    ),
+    ("for m in members { run \"called.etcdrb\" with size = SIZE }", Some("m")),
+    ("for m in members { run \"maintain.etcdrb\" with reclaim = SIZE }", Some("m")),
     ("for m in members { show(SIZE, members) }", Some("m")),
     (
         "for m in members { step \"A\" on here { shell \"echo {SIZE}\" changes nothing } }",
@@ -55,10 +49,7 @@ const PLACES: [(&str, Option<&str>); 12] = [
         "step \"A\" on members when SIZE >= 0B { shell \"echo {SIZE}\" changes nothing }",
         Some("member"),
     ),
-    (
-        "target some = members where SIZE >= 0B\nstep \"A\" on some { print \"a\" }",
-        Some("member"),
-    ),
+    ("target some = members where SIZE >= 0B\nstep \"A\" on some { print \"a\" }", Some("member")),
 ];
 
 /// Expands the rules for sizes, hosts and conditions. The same seed gives the same text.
@@ -66,10 +57,8 @@ struct Generator(u64);
 
 impl Generator {
     fn below(&mut self, count: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
+        self.0 =
+            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % count
     }
 
@@ -80,21 +69,13 @@ impl Generator {
             (0 | 1, Some(host)) => format!("{host}.{field}"),
             (0..=2, _) => format!("first(members).{field}"),
             (3, _) => format!("({} + 1MiB)", self.size(host, depth - 1)),
-            (4, _) => format!(
-                "max({}, {})",
-                self.hosts(depth - 1),
-                self.size(Some("member"), depth - 1)
-            ),
-            (5, _) => format!(
-                "min({}, {})",
-                self.hosts(depth - 1),
-                self.size(Some("member"), depth - 1)
-            ),
-            (6, _) => format!(
-                "count({}) * {}",
-                self.hosts(depth - 1),
-                self.size(host, depth - 1)
-            ),
+            (4, _) => {
+                format!("max({}, {})", self.hosts(depth - 1), self.size(Some("member"), depth - 1))
+            }
+            (5, _) => {
+                format!("min({}, {})", self.hosts(depth - 1), self.size(Some("member"), depth - 1))
+            }
+            (6, _) => format!("count({}) * {}", self.hosts(depth - 1), self.size(host, depth - 1)),
             _ => format!("first({}).{field}", self.hosts(depth - 1)),
         }
     }
@@ -105,10 +86,7 @@ impl Generator {
             0 => "members".to_owned(),
             1 => "leader(members)".to_owned(),
             2 => "(members except gone(members))".to_owned(),
-            3 => format!(
-                "(members where {} >= 0B)",
-                self.size(Some("member"), depth - 1)
-            ),
+            3 => format!("(members where {} >= 0B)", self.size(Some("member"), depth - 1)),
             4 => format!("(members where host in {})", self.hosts(depth - 1)),
             _ => format!(
                 "({} where member.role in [\"leader\", \"follower\"])",
@@ -121,16 +99,9 @@ impl Generator {
 /// `m#1`, `m'`, `file@0:12`, and the functions in parentheses.
 fn has_internal_name(output: &CommandOutput) -> bool {
     let text = format!("{}{}", output.stdout, output.stderr);
-    [
-        "m#",
-        "m'",
-        "@0:",
-        "(planned)",
-        "(current host)",
-        "`(members)`",
-    ]
-    .iter()
-    .any(|name| text.contains(name))
+    ["m#", "m'", "@0:", "(planned)", "(current host)", "`(members)`"]
+        .iter()
+        .any(|name| text.contains(name))
 }
 
 #[runbook_test::needs(server, full_run)]
@@ -169,17 +140,9 @@ fn what_passes_the_simulation_also_plans() {
             let offline = sandbox.runbook(&["plan", "own.etcdrb", "-i", "1.inv", "--offline"]);
             let real = sandbox.runbook(&["plan", "own.etcdrb", "-i", "1.inv"]);
 
-            let refusals = [
-                test.code == 0,
-                offline.code == BAD_INPUT,
-                real.code == BAD_INPUT,
-            ];
+            let refusals = [test.code == 0, offline.code == BAD_INPUT, real.code == BAD_INPUT];
             let agree = check.code == 0 && refusals.iter().all(|refusal| *refusal == refusals[0]);
-            if !agree
-                || [&check, &test, &offline, &real]
-                    .into_iter()
-                    .any(has_internal_name)
-            {
+            if !agree || [&check, &test, &offline, &real].into_iter().any(has_internal_name) {
                 faults.push(format!(
                     "{lines}\n{refusals:?}\n{}{}{}",
                     check.stderr, offline.stderr, real.stderr
@@ -189,10 +152,7 @@ fn what_passes_the_simulation_also_plans() {
         }
     }
     assert!(faults.is_empty(), "{}", faults.join("\n\n"));
-    assert!(
-        planned >= 2 * PLACES.len(),
-        "only {planned} runbooks got a plan"
-    );
+    assert!(planned >= 2 * PLACES.len(), "only {planned} runbooks got a plan");
 }
 
 #[runbook_test::needs(server)]

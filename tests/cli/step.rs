@@ -50,10 +50,7 @@ fn answering_no_stops_and_resume_continues() {
         let screen = terminal.wait_for(QUESTION);
         assert!(screen.contains("step 1 of 3: First, on h1, h2"), "{screen}");
         assert!(screen.contains("`resume` continues"), "{screen}");
-        assert!(
-            !fixture.has_file("h1.1"),
-            "nothing is done before the answer"
-        );
+        assert!(!fixture.has_file("h1.1"), "nothing is done before the answer");
         terminal.type_line("y");
         terminal.wait_for("step 2 of 3: Second");
         terminal.wait_for(QUESTION);
@@ -61,14 +58,8 @@ fn answering_no_stops_and_resume_continues() {
         let (code, screen) = terminal.wait();
         assert_eq!(code, 130, "{screen}");
         assert!(screen.contains("runbook resume "), "{screen}");
-        assert!(
-            fixture.has_file("h1.1") && fixture.has_file("h2.1"),
-            "{screen}"
-        );
-        assert!(
-            !fixture.has_file("h1.2") && !fixture.has_file("h1.3"),
-            "{screen}"
-        );
+        assert!(fixture.has_file("h1.1") && fixture.has_file("h2.1"), "{screen}");
+        assert!(!fixture.has_file("h1.2") && !fixture.has_file("h1.3"), "{screen}");
         let screen = fixture.sandbox.runbook(&["resume", "last"]);
         assert_eq!(screen.code, 0, "{}{}", screen.stdout, screen.stderr);
         assert!(fixture.has_file("h2.3"));
@@ -112,11 +103,7 @@ fn ctrl_c_works_at_a_question() {
 #[test]
 fn requires_a_terminal() {
     let fixture = fixture();
-    let step = |more: &[&str]| {
-        fixture
-            .sandbox
-            .runbook(&[&EXEC[..], &["--step"], more].concat())
-    };
+    let step = |more: &[&str]| fixture.sandbox.runbook(&[&EXEC[..], &["--step"], more].concat());
     step(&[]).assert_stderr(64, &["--step", "no terminal"]);
     step(&["-C"]).assert_stderr(64, &["cannot be used with"]);
     let resume = fixture.sandbox.runbook(&["resume", "last", "--step"]);
@@ -138,11 +125,7 @@ fn starts_at_a_step_only_if_earlier_steps_are_done() {
     let before = fixture.sandbox.tree();
     for step in ["Third", "3"] {
         for more in [&[][..], &["-C"]] {
-            let messages = [
-                "step 3 `Third`",
-                "step 2 `Second`",
-                "still has changes to make on h2",
-            ];
+            let messages = ["step 3 `Third`", "step 2 `Second`", "still has changes to make on h2"];
             let screen = start_at(&fixture, step, more);
             screen.assert_stderr(3, &messages);
             screen.assert_stderr(3, &["`runbook resume RUN`", "nothing was changed"]);
@@ -150,10 +133,7 @@ fn starts_at_a_step_only_if_earlier_steps_are_done() {
     }
     let mut after = fixture.sandbox.tree();
     after.retain(|path, _| before.contains_key(path));
-    assert!(
-        !fixture.has_file("h2.2") && after == before,
-        "something was written"
-    );
+    assert!(!fixture.has_file("h2.2") && after == before, "something was written");
     let screen = start_at(&fixture, "Second", &[]);
     assert_eq!(screen.code, 0, "{}", screen.stderr);
     assert!(fixture.has_file("h2.2") && fixture.has_file("h2.3"));
@@ -164,11 +144,7 @@ fn suggests_a_similar_step() {
     let fixture = fixture();
     start_at(&fixture, "Secnd", &[]).assert_stderr(
         10,
-        &[
-            "no step `Secnd`",
-            "did you mean `Second`?",
-            "1 First, 2 Second, 3 Third",
-        ],
+        &["no step `Secnd`", "did you mean `Second`?", "1 First, 2 Second, 3 Third"],
     );
     start_at(&fixture, "7", &[]).assert_stderr(10, &["no step `7`"]);
     assert!(!fixture.has_file("h1.1"));
@@ -176,12 +152,9 @@ fn suggests_a_similar_step() {
 
 #[test]
 fn ctrl_c_at_a_confirmation_cleans_up_as_no_does() {
-    for (policy, is_interrupted, expected) in [
-        ("rollback", false, 5),
-        ("rollback", true, 130),
-        ("pause", false, 2),
-        ("pause", true, 130),
-    ] {
+    for (policy, is_interrupted, expected) in
+        [("rollback", false, 5), ("rollback", true, 130), ("pause", false, 2), ("pause", true, 130)]
+    {
         let lines = r#"step "Prepare" on web { directory "{dir}/{host.name}.work" }
             confirm "Go on?"
             step "Work" on web { directory "{dir}/{host.name}.done" }
@@ -200,21 +173,12 @@ fn ctrl_c_at_a_confirmation_cleans_up_as_no_does() {
         let (code, screen) = terminal.wait();
         let is_paused = policy == "pause";
         assert_eq!(code, expected, "{screen}");
-        assert!(
-            fixture.has_file("h1.tidy") && !fixture.has_file("h1.done"),
-            "{screen}"
-        );
+        assert!(fixture.has_file("h1.tidy") && !fixture.has_file("h1.done"), "{screen}");
         assert_eq!(fixture.has_file("h1.work"), is_paused, "{screen}");
         assert_eq!(screen.contains("runbook resume"), is_paused, "{screen}");
-        assert!(
-            !screen.contains("cause") && !screen.contains("failed"),
-            "{screen}"
-        );
+        assert!(!screen.contains("cause") && !screen.contains("failed"), "{screen}");
         if is_paused {
-            fixture
-                .sandbox
-                .runbook(&["resume", "last", "--yes"])
-                .assert_stderr(0, &[]);
+            fixture.sandbox.runbook(&["resume", "last", "--yes"]).assert_stderr(0, &[]);
             assert!(fixture.has_file("h1.done"));
         }
     }

@@ -22,12 +22,8 @@ impl CommandOutput {
     /// Asserts the exit code, and that standard error contains these texts, ignoring line breaks.
     #[track_caller]
     pub fn assert_stderr(&self, code: i32, texts: &[&str]) {
-        let flat = self
-            .stderr
-            .split_whitespace()
-            .filter(|w| *w != "│")
-            .collect::<Vec<_>>()
-            .join(" ");
+        let flat =
+            self.stderr.split_whitespace().filter(|w| *w != "│").collect::<Vec<_>>().join(" ");
         assert_eq!(self.code, code, "{}{}", self.stdout, self.stderr);
         for text in texts {
             assert!(flat.contains(text), "`{text}` is not in: {}", self.stderr);
@@ -56,25 +52,14 @@ impl Terminal {
         let controller: OwnedFd = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
         grantpt(&controller).unwrap();
         unlockpt(&controller).unwrap();
-        let name = ptsname(&controller, Vec::new())
-            .unwrap()
-            .into_string()
-            .unwrap();
+        let name = ptsname(&controller, Vec::new()).unwrap().into_string().unwrap();
         let terminal = || {
             let opened = fs::File::options().read(true).write(true).open(&name);
             Stdio::from(opened.unwrap())
         };
-        let child = command
-            .stdin(terminal())
-            .stdout(terminal())
-            .stderr(terminal())
-            .spawn()
-            .unwrap();
-        Self {
-            child,
-            controller: controller.into(),
-            unread: String::new(),
-        }
+        let child =
+            command.stdin(terminal()).stdout(terminal()).stderr(terminal()).spawn().unwrap();
+        Self { child, controller: controller.into(), unread: String::new() }
     }
 
     /// Reads until this text appears, and returns the output up to it.
@@ -147,19 +132,14 @@ impl Fixture {
     pub fn with_lines(kind: &str, lines: &str) -> Self {
         let head = "about \"A test.\"\nedition 1\nparam dir: path = \".\"\ntarget web = group(web)";
         let hosts = "[web]\nh1\nh2\n[web:vars]\nansible_connection=local\n";
-        let fixture = Self::new(
-            kind,
-            &format!("runbook NAME {{\n{head}\n{lines}\n}}\n"),
-            hosts,
-        );
+        let fixture = Self::new(kind, &format!("runbook NAME {{\n{head}\n{lines}\n}}\n"), hosts);
         fs::create_dir(fixture.sandbox.path().join("templates")).unwrap();
         fixture
     }
 
     /// Runs a command on its runbook and inventory.
     pub fn own(&self, command: &str, args: &[&str]) -> CommandOutput {
-        self.sandbox
-            .runbook(&[&[command, "own.etcdrb", "-i", "web.inv"], args].concat())
+        self.sandbox.runbook(&[&[command, "own.etcdrb", "-i", "web.inv"], args].concat())
     }
 
     pub fn text_of(&self, name: &str) -> String {

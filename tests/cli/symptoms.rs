@@ -27,21 +27,11 @@ fn reads_through_raft_without_writing_and_names_a_paused_process() {
     let (first, second) = (status(&cluster, &[]), status(&cluster, &[]));
     assert_eq!(first["members"][0]["read"]["result"], "answered");
     assert_eq!(first["not_checked"], serde_json::json!([]));
-    assert_eq!(
-        first["members"][0]["raftIndex"],
-        second["members"][0]["raftIndex"]
-    );
+    assert_eq!(first["members"][0]["raftIndex"], second["members"][0]["raftIndex"]);
 
     let pid = cluster.pid(1).unwrap();
-    let signal = |name: &str| {
-        assert!(
-            Command::new("kill")
-                .args([name, &pid])
-                .status()
-                .unwrap()
-                .success()
-        )
-    };
+    let signal =
+        |name: &str| assert!(Command::new("kill").args([name, &pid]).status().unwrap().success());
     signal("-STOP");
     let paused = status(&cluster, &[]);
     signal("-CONT");
@@ -72,19 +62,11 @@ fn says_what_fills_the_quota_and_bundles_no_secret() {
     );
 
     let text = std::fs::read_to_string(cluster.sandbox.path().join("bundle.json")).unwrap();
-    assert!(
-        !text.contains("canary") && !text.contains("PRIVATE KEY"),
-        "{text}"
-    );
+    assert!(!text.contains("canary") && !text.contains("PRIVATE KEY"), "{text}");
     let member = &serde_json::from_str::<Json>(&text).unwrap()["members"][0];
     assert_eq!(member["settings"]["quota-backend-bytes"], "2100000");
-    assert!(
-        member["metrics"]["syncs"]["count"].as_f64() >= Some(20.0),
-        "{member}"
-    );
-    let again = cluster
-        .sandbox
-        .runbook(&["status", "-i", "1.inv", "--bundle", "bundle.json"]);
+    assert!(member["metrics"]["syncs"]["count"].as_f64() >= Some(20.0), "{member}");
+    let again = cluster.sandbox.runbook(&["status", "-i", "1.inv", "--bundle", "bundle.json"]);
     again.assert_stderr(10, &["already exists"]);
 }
 
@@ -133,15 +115,10 @@ fn a_cluster_that_takes_no_writes_or_has_lost_some_is_no_success() {
     let pki = |name: &str| sandbox.path().join("pki").join(name);
     let is_accepted = || {
         let mut put = pinned_etcd::etcdctl();
-        put.arg(format!(
-            "--endpoints=https://127.0.0.1:{}",
-            cluster.ports[0].0
-        ));
-        for (flag, file) in [
-            ("--cacert", "ca.crt"),
-            ("--cert", "client.crt"),
-            ("--key", "client.key"),
-        ] {
+        put.arg(format!("--endpoints=https://127.0.0.1:{}", cluster.ports[0].0));
+        for (flag, file) in
+            [("--cacert", "ca.crt"), ("--cert", "client.crt"), ("--key", "client.key")]
+        {
             put.arg(flag).arg(pki(file));
         }
         put.args(["put", "big", &"x".repeat(100_000)]);

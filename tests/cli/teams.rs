@@ -47,15 +47,7 @@ fn a_colleague_without_the_ca_creates_no_second_one() {
         dir.display()
     );
     cluster.sandbox.write("own.inv", own.as_bytes());
-    let words = [
-        "exec",
-        "rotate-certs",
-        "-i",
-        "1.inv",
-        "-i",
-        "own.inv",
-        "--yes",
-    ];
+    let words = ["exec", "rotate-certs", "-i", "1.inv", "-i", "own.inv", "--yes"];
     let output = cluster.sandbox.runbook(&words);
     output.assert_stderr(10, &["trusts the CA", "copy its ca.crt and ca.key"]);
     assert!(!dir.join("bare").exists());
@@ -150,10 +142,7 @@ fn neither_ansible_nor_git_sees_keys_and_backups() {
     let git = |words: &[&str]| Command::new("git").args(words).current_dir(&dir).output();
     git(&["init", "--quiet"]).unwrap();
     let untracked = git(&["status", "--short", "-uall"]).unwrap().stdout;
-    assert_eq!(
-        String::from_utf8(untracked).unwrap(),
-        "?? prod/hosts.ini\n?? staging/hosts.ini\n"
-    );
+    assert_eq!(String::from_utf8(untracked).unwrap(), "?? prod/hosts.ini\n?? staging/hosts.ini\n");
 }
 
 #[runbook_test::needs(server, full_run)]
@@ -170,11 +159,8 @@ fn a_lost_ca_is_replaced() {
     // First only its key, then the whole directory.
     for lost in ["pki/ca.key", "pki"] {
         let before = trusted();
-        fs::rename(
-            dir.join(lost),
-            dir.join(lost.replace("pki", "lost").replace('/', "-")),
-        )
-        .unwrap();
+        fs::rename(dir.join(lost), dir.join(lost.replace("pki", "lost").replace('/', "-")))
+            .unwrap();
         let rotate = ["exec", "rotate-ca", "-i", "3.inv", "-i", "own.inv", "--yes"];
         let paused = cluster.sandbox.runbook(&rotate);
         paused.assert_stderr(3, &["give the new `ca.crt`", "--yes"]);
@@ -195,17 +181,12 @@ fn a_saved_plan_runs_in_another_checkout_after_an_election() {
     let text = text.replace("config=e", &format!("config={}/e", dir.display()));
     fs::create_dir(dir.join("author")).unwrap();
     sandbox.write("author/prod.inv", text.as_bytes());
-    let copied = Command::new("cp")
-        .args(["-a", "pki", "author"])
-        .current_dir(dir)
-        .status();
+    let copied = Command::new("cp").args(["-a", "pki", "author"]).current_dir(dir).status();
     assert!(copied.unwrap().success());
     let runbooks = ["rolling-restart", "backup", "maintain"];
     for runbook in runbooks {
         let plan = format!("{runbook}.plan");
-        let words = [
-            "plan", runbook, "-i", "prod.inv", "-o", &plan, "--format", "markdown",
-        ];
+        let words = ["plan", runbook, "-i", "prod.inv", "-o", &plan, "--format", "markdown"];
         let review = sandbox.runbook_in("author", &words).stdout;
         for fact in ["prod.inv", "127.0.0.1", "cluster id", "planned"] {
             assert!(review.contains(fact), "{fact}: {review}");
@@ -245,16 +226,7 @@ fn a_colleague_needs_the_same_runbook_and_confirms_the_rest() {
     let shown = bob(&["show", "last", "-i", "1.inv"]);
     assert!(shown.stdout.contains("step 1/1 Wait"), "{}", shown.stderr);
 
-    let resume = [
-        "resume",
-        "last",
-        "-i",
-        "1.inv",
-        "--override",
-        "take-over",
-        "--reason",
-        "gone",
-    ];
+    let resume = ["resume", "last", "-i", "1.inv", "--override", "take-over", "--reason", "gone"];
     sandbox.write("wait.etcdrb", WAIT.replace("2m", "3m").as_bytes());
     bob(&resume).assert_stderr(8, &["another version of", "wait.etcdrb"]);
     sandbox.write("wait.etcdrb", WAIT.as_bytes());
@@ -262,17 +234,10 @@ fn a_colleague_needs_the_same_runbook_and_confirms_the_rest() {
     bob(&[&resume[..], &["--yes"]].concat()).assert_stderr(0, &[]);
 
     let history = bob(&["runs", "-i", "1.inv"]).stdout;
-    for text in [
-        "-deploy-",
-        "-wait-",
-        "continued by",
-        "override take-over: gone",
-    ] {
+    for text in ["-deploy-", "-wait-", "continued by", "override take-over: gone"] {
         assert!(history.contains(text), "{text}: {history}");
     }
     assert!(!history.contains("not finished"), "{history}");
     // Ann's own journal ends in the middle, but the hosts know better.
-    sandbox
-        .runbook(&["resume", "last"])
-        .assert_stderr(3, &["has already ended"]);
+    sandbox.runbook(&["resume", "last"]).assert_stderr(3, &["has already ended"]);
 }

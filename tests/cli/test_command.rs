@@ -41,81 +41,39 @@ const RUNBOOK: &str = r#"runbook renew {
 
 /// Tests of that runbook, and whether they pass. Most passing tests have a failing counterpart.
 const TESTS: &[(&str, bool)] = &[
-    (
-        "given cluster of 3\n  expect done\n  expect cluster-healthy(members)",
-        true,
-    ),
+    ("given cluster of 3\n  expect done\n  expect cluster-healthy(members)", true),
     ("given cluster of 3\n  expect failed", false),
-    (
-        "given cluster of 3\n  expect not cluster-healthy(members)",
-        false,
-    ),
+    ("given cluster of 3\n  expect not cluster-healthy(members)", false),
     ("given cluster of 3\n  expect nothing changed", false),
-    (
-        "given cluster of 2\n  expect bad input\n  expect nothing changed",
-        true,
-    ),
+    ("given cluster of 2\n  expect bad input\n  expect nothing changed", true),
     ("given cluster of 2\n  expect done", false),
-    (
-        "given cluster of 2\n  expect cluster-healthy(members)",
-        false,
-    ),
+    ("given cluster of 2\n  expect cluster-healthy(members)", false),
     (
         "given cluster of 3\n  given param room = 900GiB\n  expect refused by disk-free\n  expect nothing changed",
         true,
     ),
-    (
-        "given cluster of 3\n  given param room = 900MiB\n  expect refused by disk-free",
-        false,
-    ),
-    (
-        "given cluster of 3\n  given param room = 1B\n  expect bad input",
-        false,
-    ),
-    (
-        "given cluster of 3\n  given etcd1 is down\n  expect refused by cluster-healthy",
-        true,
-    ),
-    (
-        "given cluster of 3\n  given etcd1 is down\n  expect refused by disk-free",
-        false,
-    ),
+    ("given cluster of 3\n  given param room = 900MiB\n  expect refused by disk-free", false),
+    ("given cluster of 3\n  given param room = 1B\n  expect bad input", false),
+    ("given cluster of 3\n  given etcd1 is down\n  expect refused by cluster-healthy", true),
+    ("given cluster of 3\n  given etcd1 is down\n  expect refused by disk-free", false),
     (
         "given cluster of 3\n  given etcd1 is dead\n  expect refused by reachable\n  expect unreachable",
         true,
     ),
-    (
-        "given cluster of 3\n  given etcd1 is unreachable\n  expect refused\n",
-        false,
-    ),
-    (
-        "given cluster of 3\n  given etcd3 is a learner\n  expect done",
-        false,
-    ),
+    ("given cluster of 3\n  given etcd1 is unreachable\n  expect refused\n", false),
+    ("given cluster of 3\n  given etcd3 is a learner\n  expect done", false),
     (
         "given cluster of 3\n  given alarm nospace\n  expect refused by cluster-healthy\n  expect not no-alarm(members)",
         true,
     ),
-    (
-        "given cluster of 3\n  given version \"3.4.23\"\n  expect version-runs(members, runs)",
-        false,
-    ),
+    ("given cluster of 3\n  given version \"3.4.23\"\n  expect version-runs(members, runs)", false),
     (
         "given cluster of 3\n  given version \"3.4.23\"\n  given param runs = \"3.4.23\"\n  given param room = 900GiB\n  expect version-runs(members, runs)",
         true,
     ),
-    (
-        "given cluster of 3\n  given file is missing\n  expect bad input",
-        true,
-    ),
-    (
-        "given cluster of 3\n  given etcd1 is down\n  given override sick\n  expect done",
-        true,
-    ),
-    (
-        "given cluster of 3\n  when etcd2 fails in \"Restart etcd\"\n  expect rolled back",
-        true,
-    ),
+    ("given cluster of 3\n  given file is missing\n  expect bad input", true),
+    ("given cluster of 3\n  given etcd1 is down\n  given override sick\n  expect done", true),
+    ("given cluster of 3\n  when etcd2 fails in \"Restart etcd\"\n  expect rolled back", true),
     (
         "given cluster of 3\n  when etcd2 fails in \"Restart etcd\"\n  expect nothing changed\n  expect done",
         false,
@@ -124,10 +82,7 @@ const TESTS: &[(&str, bool)] = &[
         "given cluster of 3\n  when connection to etcd2 drops in \"Restart etcd\"\n  expect done",
         true,
     ),
-    (
-        "given cluster of 3\n  when runbook is killed after \"Send\"\n  expect interrupted",
-        true,
-    ),
+    ("given cluster of 3\n  when runbook is killed after \"Send\"\n  expect interrupted", true),
     (
         "given cluster of 3\n  when runbook is killed after \"Send\"\n  when operator resumes\n  expect done",
         true,
@@ -154,18 +109,9 @@ const TESTS: &[(&str, bool)] = &[
         "given cluster of 3\n  given group node of 2\n  when node1 and node2 are unreachable before \"Restart nodes\"\n  expect rolled back",
         true,
     ),
-    (
-        "given cluster of 3\n  when etcd1 is down in \"Send\"\n  expect refused",
-        false,
-    ),
-    (
-        "given cluster of 3\n  given var etcd_client_port = 12379\n  expect done",
-        true,
-    ),
-    (
-        "given cluster of 3\n  given var etcd_client_port = \"none\"\n  expect bad input",
-        true,
-    ),
+    ("given cluster of 3\n  when etcd1 is down in \"Send\"\n  expect refused", false),
+    ("given cluster of 3\n  given var etcd_client_port = 12379\n  expect done", true),
+    ("given cluster of 3\n  given var etcd_client_port = \"none\"\n  expect bad input", true),
 ];
 
 fn run_tests(sandbox: &Sandbox, words: &[&str]) -> CommandOutput {
@@ -255,10 +201,7 @@ test "t" {
     sandbox.write("own.etcdrb", runbook.as_bytes());
     let output = run_tests(&sandbox, &["own.etcdrb"]);
     let text = format!("{}{}", output.stdout, output.stderr);
-    assert!(
-        output.code != 0 && text.contains("a new user zed"),
-        "{text}"
-    );
+    assert!(output.code != 0 && text.contains("a new user zed"), "{text}");
 }
 
 #[test]
@@ -268,16 +211,8 @@ fn shows_failures_at_their_lines() {
     sandbox.write("renew.etcdrb", format!("{RUNBOOK}{test}").as_bytes());
     let output = run_tests(&sandbox, &["renew.etcdrb"]);
     assert_eq!(output.code, 2, "{}", output.stderr);
-    assert!(
-        output.stdout.contains("FAILED  survives"),
-        "{}",
-        output.stdout
-    );
-    assert!(
-        output.stdout.ends_with("1 of 1 tests failed.\n"),
-        "{}",
-        output.stdout
-    );
+    assert!(output.stdout.contains("FAILED  survives"), "{}", output.stdout);
+    assert!(output.stdout.ends_with("1 of 1 tests failed.\n"), "{}", output.stdout);
     insta::assert_snapshot!(output.stderr);
 }
 
@@ -295,10 +230,7 @@ fn writes_junit_and_json_reports() {
     ] {
         assert!(output.stdout.contains(part), "{part}: {}", output.stdout);
     }
-    let output = run_tests(
-        &sandbox,
-        &["renew.etcdrb", "--name", "DONE", "--format", "json"],
-    );
+    let output = run_tests(&sandbox, &["renew.etcdrb", "--name", "DONE", "--format", "json"]);
     let report = report(&output);
     assert_eq!((output.code, &report["tests"]), (0, &Value::from(1)));
     assert_eq!(report["files"][0]["tests"][0]["name"], "is <done> & well");
@@ -312,28 +244,14 @@ fn reports_files_without_tests_and_bad_files() {
     sandbox.write("renew.etcdrb", RUNBOOK.as_bytes());
     let output = run_tests(&sandbox, &["renew.etcdrb", "lib/members.etcdrb"]);
     assert_eq!(output.code, 0, "{}", output.stderr);
-    assert!(
-        output.stdout.contains("renew.etcdrb: no tests"),
-        "{}",
-        output.stdout
-    );
-    assert!(
-        output.stdout.contains("members.etcdrb: no tests"),
-        "{}",
-        output.stdout
-    );
+    assert!(output.stdout.contains("renew.etcdrb: no tests"), "{}", output.stdout);
+    assert!(output.stdout.contains("members.etcdrb: no tests"), "{}", output.stdout);
     run_tests(&sandbox, &["nowhere.etcdrb"]).assert_stderr(10, &["there is no runbook"]);
     let test = "test \"x\" {\n  given cluster of 3\n  given var etcd_schema = \"http\"\n  expect done\n}\n";
     sandbox.write("renew.etcdrb", format!("{RUNBOOK}{test}").as_bytes());
-    let words = [
-        "`etcd_schema` isn't an inventory variable",
-        "did you mean `etcd_scheme`?",
-    ];
+    let words = ["`etcd_schema` isn't an inventory variable", "did you mean `etcd_scheme`?"];
     run_tests(&sandbox, &["renew.etcdrb"]).assert_stderr(10, &words);
-    sandbox.write(
-        "renew.etcdrb",
-        format!("{RUNBOOK}test \"x\" {{}}").as_bytes(),
-    );
+    sandbox.write("renew.etcdrb", format!("{RUNBOOK}test \"x\" {{}}").as_bytes());
     run_tests(&sandbox, &["renew.etcdrb"]).assert_stderr(10, &["runbook::check::empty_test"]);
 }
 
@@ -367,10 +285,7 @@ fn tests_of_shipped_runbooks_pass() {
     assert_eq!(output.code, 0, "{report:#}");
     for name in names {
         let text = read(&name.replace("embedded:", "playbooks/"));
-        assert!(
-            text.contains("\n  expect done\n"),
-            "{name} has no test of its success"
-        );
+        assert!(text.contains("\n  expect done\n"), "{name} has no test of its success");
     }
 }
 
@@ -404,27 +319,18 @@ fn new_runbooks_are_valid_and_pass_their_tests() {
     let sandbox = Sandbox::new();
     let output = sandbox.runbook(&["new", "my-own"]);
     assert_eq!(output.code, 0, "{}", output.stderr);
-    for words in [
-        &["check", "my-own.etcdrb"][..],
-        &["fmt", "--check", "my-own.etcdrb"],
-    ] {
+    for words in [&["check", "my-own.etcdrb"][..], &["fmt", "--check", "my-own.etcdrb"]] {
         let output = sandbox.runbook(words);
         assert_eq!(output.code, 0, "{words:?}: {}", output.stderr);
     }
     let output = run_tests(&sandbox, &["my-own.etcdrb"]);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
-    assert!(
-        output.stdout.ends_with("2 tests passed.\n"),
-        "{}",
-        output.stdout
-    );
+    assert!(output.stdout.ends_with("2 tests passed.\n"), "{}", output.stdout);
     let before = sandbox.tree();
     sandbox
         .runbook(&["new", "my-own.etcdrb"])
         .assert_stderr(10, &["`my-own.etcdrb` already exists"]);
-    sandbox
-        .runbook(&["new", "1st"])
-        .assert_stderr(10, &["`1st` isn't a valid runbook name"]);
+    sandbox.runbook(&["new", "1st"]).assert_stderr(10, &["`1st` isn't a valid runbook name"]);
     assert_eq!(sandbox.tree(), before);
 }
 

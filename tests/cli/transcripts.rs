@@ -22,10 +22,8 @@ impl Recorder {
         let mut versions = Command::new(format!("{ROOT}/tests/lab/etcd-versions"));
         let found = versions.args(["path", "3.5.36"]).output().unwrap();
         assert!(found.status.success(), "{found:?}");
-        let variables = format!(
-            "etcd_bin_dir={}/bin\n",
-            String::from_utf8_lossy(&found.stdout).trim()
-        );
+        let variables =
+            format!("etcd_bin_dir={}/bin\n", String::from_utf8_lossy(&found.stdout).trim());
         let cluster = LocalCluster::prepare(3, &variables);
         cluster.write_inventory("prod.inv", &[1, 2, 3], &variables);
         cluster.succeeds(&["exec", "deploy", "-i", "prod.inv"]);
@@ -69,10 +67,7 @@ fn stable_words(text: &str) -> Vec<&str> {
         let is_revision = at > 0 && words[at - 1] == "revision";
         is_id || is_long_number || has_unit || is_unit(word) || is_revision
     };
-    (0..words.len())
-        .filter(|at| !varies(*at))
-        .map(|at| words[at])
-        .collect()
+    (0..words.len()).filter(|at| !varies(*at)).map(|at| words[at]).collect()
 }
 
 #[track_caller]
@@ -96,11 +91,7 @@ pub fn assert_shown(path: &str, name: &str, output: &str) {
 fn the_manual_shows_real_output() {
     let recorder = Recorder::deploy();
     let rehearsal = recorder.output("runbook rehearse restore.etcdrb -i prod.inv -q", 0);
-    assert_shown(
-        "docs/guides/rehearse.md",
-        "times",
-        &excerpt(&rehearsal, "PHASE", None),
-    );
+    assert_shown("docs/guides/rehearse.md", "times", &excerpt(&rehearsal, "PHASE", None));
     review(&recorder);
 }
 
@@ -114,10 +105,7 @@ fn first_block(path: &str, language: &str) -> String {
 /// The lab's scenario `guides` deploys that guide's inventory on blank hosts.
 #[test]
 fn the_readme_has_the_inventory_of_the_guide_to_deploying() {
-    assert_eq!(
-        first_block("README.md", "ini"),
-        first_block("docs/guides/deploy.md", "ini")
-    );
+    assert_eq!(first_block("README.md", "ini"), first_block("docs/guides/deploy.md", "ini"));
 }
 
 #[runbook_test::needs(server, full_run)]
@@ -171,10 +159,7 @@ fn review(recorder: &Recorder) {
     let plan = "runbook plan set-quota.etcdrb -i prod.inv -o change.plan --format markdown";
     let document = recorder.output(plan, 0);
     assert!(document.contains("## READY"), "{document}");
-    let stale = recorder.output(
-        "echo '# edited' >>e2/etcd.conf; runbook exec change.plan",
-        8,
-    );
+    let stale = recorder.output("echo '# edited' >>e2/etcd.conf; runbook exec change.plan", 8);
     assert_shown(PAGE, "stale", &stale);
     cluster.write_inventory("prod.inv", &[1, 2, 3], variables);
 }

@@ -19,17 +19,10 @@ const RIGHT: &str = "--vault-password-file=right";
 fn a_password_must_open_some_vault() {
     for (name, vault) in [("group_vars/etcd", STORE), ("inventory/more.yml", OTHER)] {
         let sandbox = Sandbox::new();
-        sandbox.write(
-            "inventory/hosts",
-            b"[etcd]\nh ansible_connection=local\n[web]\nw\n",
-        );
+        sandbox.write("inventory/hosts", b"[etcd]\nh ansible_connection=local\n[web]\nw\n");
         sandbox.write(name, vault);
         sandbox.write("wrong", b"wrong");
-        for command in [
-            &["backups"][..],
-            &["vars", "h"],
-            &["exec", "backup", "--list-hosts"],
-        ] {
+        for command in [&["backups"][..], &["vars", "h"], &["exec", "backup", "--list-hosts"]] {
             let run =
                 |more: &[&str]| sandbox.runbook(&[command, &["-i", "inventory"], more].concat());
             run(&[]).assert_stderr(0, &[]);
@@ -40,27 +33,15 @@ fn a_password_must_open_some_vault() {
     sandbox.write("group_vars/all", OTHER);
     sandbox.write("host_vars/etcd2", INLINE);
     sandbox.write("right", b"right password");
-    sandbox
-        .runbook(&["vars", "etcd1", "-i", "local.inv", RIGHT])
-        .assert_stderr(0, &["not used"]);
+    sandbox.runbook(&["vars", "etcd1", "-i", "local.inv", RIGHT]).assert_stderr(0, &["not used"]);
 }
 
 #[test]
 fn a_value_with_another_password_only_matters_where_it_is_used() {
-    let (_, value) = std::str::from_utf8(INLINE)
-        .unwrap()
-        .split_once("!vault")
-        .unwrap();
-    for (name, code) in [
-        ("shop_password", 0),
-        ("backup_recipients", 10),
-        ("backup_store", 10),
-    ] {
+    let (_, value) = std::str::from_utf8(INLINE).unwrap().split_once("!vault").unwrap();
+    for (name, code) in [("shop_password", 0), ("backup_recipients", 10), ("backup_store", 10)] {
         let sandbox = Sandbox::new();
-        sandbox.write(
-            "group_vars/all",
-            format!("{name}: !vault{value}").as_bytes(),
-        );
+        sandbox.write("group_vars/all", format!("{name}: !vault{value}").as_bytes());
         sandbox.write("wrong", b"wrong");
         let output =
             sandbox.runbook(&["backups", "-i", "local.inv", "--vault-password-file=wrong"]);
@@ -86,13 +67,7 @@ fn cluster_backups_are_neither_weakened_nor_removed_by_a_closed_vault() {
         |more: &[&str]| sandbox.runbook(&[&["exec", "backup", "-i", "1.inv"], more].concat());
     let prune =
         |more: &[&str]| sandbox.runbook(&[&["backups", "prune", "-i", "1.inv"], more].concat());
-    let count = || {
-        sandbox
-            .tree()
-            .keys()
-            .filter(|name| name.ends_with("manifest.json"))
-            .count()
-    };
+    let count = || sandbox.tree().keys().filter(|name| name.ends_with("manifest.json")).count();
 
     backup(&[]).assert_stderr(0, &["not used"]);
     backup(&[RIGHT]).assert_stderr(0, &[]);
@@ -126,10 +101,7 @@ fn cluster_backups_are_neither_weakened_nor_removed_by_a_closed_vault() {
 fn variables_that_cannot_be_reached_are_an_error() {
     let sandbox = Sandbox::new();
     let vars = || sandbox.runbook(&["vars", "etcd1", "-i", "local.inv"]);
-    sandbox.write(
-        &format!("group_vars/etcd/{}vars.yml", "a/".repeat(20)),
-        b"a: 1",
-    );
+    sandbox.write(&format!("group_vars/etcd/{}vars.yml", "a/".repeat(20)), b"a: 1");
     vars().assert_stderr(10, &["nested too deeply"]);
     fs::remove_dir_all(sandbox.path().join("group_vars/etcd/a")).unwrap();
     std::os::unix::fs::symlink("loop.yml", sandbox.path().join("group_vars/etcd/loop.yml"))
@@ -141,16 +113,10 @@ fn variables_that_cannot_be_reached_are_an_error() {
 fn a_tilde_is_the_home_directory_in_each_local_path() {
     let sandbox = Sandbox::new();
     sandbox.write("me/store/.keep", b"");
-    sandbox.write(
-        "me/prod.inv",
-        b"[etcd]\nh ansible_connection=local backup_store=~/store\n",
-    );
+    sandbox.write("me/prod.inv", b"[etcd]\nh ansible_connection=local backup_store=~/store\n");
     let home = sandbox.path().join("me").display().to_string();
     let run = |words: &[&str]| {
-        sandbox.runbook_with(
-            &[("HOME", &home), ("RUNBOOK_INVENTORY", "~/prod.inv")],
-            words,
-        )
+        sandbox.runbook_with(&[("HOME", &home), ("RUNBOOK_INVENTORY", "~/prod.inv")], words)
     };
     run(&["backups"]).assert_stderr(0, &[&format!("{home}/store")]);
     for words in [
@@ -170,13 +136,6 @@ fn cluster_restores_name_a_manifest_that_they_cannot_use() {
     cluster.succeeds(&["exec", "backup", "-i", "1.inv", "-eto=saved.db"]);
     cluster.sandbox.write("saved.db.json", b"{");
     cluster.kill(1);
-    let plan = cluster.succeeds(&[
-        "exec",
-        "restore",
-        "-i",
-        "1.inv",
-        "-esnapshot=saved.db",
-        "-yq",
-    ]);
+    let plan = cluster.succeeds(&["exec", "restore", "-i", "1.inv", "-esnapshot=saved.db", "-yq"]);
     plan.assert_stderr(0, &["saved.db.json isn't used"]);
 }

@@ -12,11 +12,7 @@ fn assert_test(lines: &str, test: &str) {
     );
     sandbox.write("own.etcdrb", runbook.as_bytes());
     let output = sandbox.runbook(&["test", "own.etcdrb"]);
-    assert_eq!(
-        output.code, 0,
-        "{runbook}{}{}",
-        output.stdout, output.stderr
-    );
+    assert_eq!(output.code, 0, "{runbook}{}{}", output.stdout, output.stderr);
 }
 
 #[test]
@@ -64,10 +60,7 @@ fn conditions_hold_or_refuse() {
             (false, UNSEEN | LEADERLESS) => "unreachable",
             (false, _) => "refused",
         };
-        assert_test(
-            &format!("require {condition}"),
-            &format!("{given}\nexpect {end}"),
-        );
+        assert_test(&format!("require {condition}"), &format!("{given}\nexpect {end}"));
     }
 }
 
@@ -77,10 +70,7 @@ fn a_member_has_its_index_its_alarm_and_its_live_data() {
         "require max(members, member.raft_index) - min(members, member.raft_index) < 100",
         "expect done\nexpect member.alarm == \"none\" on members",
     );
-    assert_test(
-        "require member.raft_index > 0 on members",
-        "given etcd2 is down\nexpect refused",
-    );
+    assert_test("require member.raft_index > 0 on members", "given etcd2 is down\nexpect refused");
     assert_test(
         "require count(members where member.alarm == \"nospace\") > 0",
         "given alarm nospace\nexpect done",
@@ -147,9 +137,7 @@ fn a_guard_of_ones_own_can_have_a_new_functions_name() {
         }"#;
     sandbox.write("own.etcdrb", runbook.as_bytes());
 
-    sandbox
-        .runbook(&["test", "own.etcdrb"])
-        .assert_stderr(0, &[]);
+    sandbox.runbook(&["test", "own.etcdrb"]).assert_stderr(0, &[]);
 }
 
 fn with_volumes(lines: &str, second_host: &str) -> Fixture {
@@ -181,9 +169,7 @@ fn a_step_and_a_template_read_the_variables_of_other_hosts() {
 fn a_host_never_gets_the_variable_of_another() {
     let fixture = with_volumes(ON_HERE, "h2");
 
-    fixture
-        .own("exec", &["--yes"])
-        .assert_stderr(10, &["`volume` isn't set for h2"]);
+    fixture.own("exec", &["--yes"]).assert_stderr(10, &["`volume` isn't set for h2"]);
 
     assert!(!fixture.has_file("log"));
 }
@@ -206,28 +192,18 @@ fn a_condition_on_here_runs_in_the_working_directory_at_each_check() {
 
 #[test]
 fn work_that_multiplies_is_refused_before_it_is_done() {
-    let nested = (0..8).fold("host.cores > 0".to_owned(), |inner, _| {
-        format!("({inner} on members)")
-    });
+    let nested =
+        (0..8).fold("host.cores > 0".to_owned(), |inner, _| format!("({inner} on members)"));
     let runs = "for n in rounds { run \"rolling-restart.etcdrb\" with patience = n * 1s }";
     let rounds: Vec<_> = (1..=1001).map(|n| n.to_string()).collect();
     let rounds = format!("param rounds: list(int) = [{}]", rounds.join(", "));
     for (lines, limit) in [
-        (
-            format!("require {nested}\nrun \"rolling-restart.etcdrb\""),
-            "10000 times",
-        ),
-        (
-            format!("{rounds}\nrequire reachable(members)\n{runs}"),
-            "1000 times",
-        ),
+        (format!("require {nested}\nrun \"rolling-restart.etcdrb\""), "10000 times"),
+        (format!("{rounds}\nrequire reachable(members)\n{runs}"), "1000 times"),
     ] {
         let sandbox = Sandbox::new();
         let head = "about \"A test.\"\nedition 1\ntarget members = group(etcd)";
-        sandbox.write(
-            "own.etcdrb",
-            format!("runbook own {{\n{head}\n{lines}\n}}\n").as_bytes(),
-        );
+        sandbox.write("own.etcdrb", format!("runbook own {{\n{head}\n{lines}\n}}\n").as_bytes());
         sandbox.write("nine.inv", b"[etcd]\netcd[1:9]\n");
 
         let output = sandbox.runbook(&["plan", "own.etcdrb", "-i", "nine.inv", "--offline"]);
@@ -264,9 +240,7 @@ fn a_lost_member_has_its_name_and_reaches_a_later_run() {
     let note = "runbook note {\nabout \"A test.\"\nedition 1\nstep \"Note\" on here { shell \"write-note\" leaves etcd }\n}\n";
     sandbox.write("note.etcdrb", note.as_bytes());
 
-    sandbox
-        .runbook(&["test", "own.etcdrb"])
-        .assert_stderr(0, &[]);
+    sandbox.runbook(&["test", "own.etcdrb"]).assert_stderr(0, &[]);
 }
 
 #[test]
@@ -310,9 +284,7 @@ fn a_lost_member_that_returns_is_kept_despite_an_override() {
         }"#;
     sandbox.write("own.etcdrb", runbook.as_bytes());
 
-    sandbox
-        .runbook(&["test", "own.etcdrb"])
-        .assert_stderr(0, &[]);
+    sandbox.runbook(&["test", "own.etcdrb"]).assert_stderr(0, &[]);
 }
 
 #[test]
@@ -333,9 +305,7 @@ fn simulated_hosts_keep_a_members_data_as_real_ones_do() {
         sandbox.write("own.etcdrb", runbook.as_bytes());
         sandbox.write("three.inv", b"[etcd]\netcd[1:3]\n");
 
-        sandbox
-            .runbook(&["test", "own.etcdrb"])
-            .assert_stderr(0, &[]);
+        sandbox.runbook(&["test", "own.etcdrb"]).assert_stderr(0, &[]);
         sandbox
             .runbook(&["plan", "own.etcdrb", "-i", "three.inv", "--offline"])
             .assert_stderr(10, &["has etcd's data"]);
@@ -352,15 +322,7 @@ fn offline_assumes_no_outage_if_a_given_size_is_reason_enough() {
     sandbox.write("many.inv", b"[etcd]\netcd[1:31]\n");
     let plan = |inventory| {
         let given = "member.db_size = 1500MiB";
-        sandbox.runbook(&[
-            "plan",
-            "own.etcdrb",
-            "-i",
-            inventory,
-            "--offline",
-            "--given",
-            given,
-        ])
+        sandbox.runbook(&["plan", "own.etcdrb", "-i", inventory, "--offline", "--given", given])
     };
 
     let output = plan("three.inv");
@@ -386,11 +348,7 @@ fn a_loop_without_known_values_shows_no_internal_name() {
 
     let output = sandbox.runbook(&["test", "own.etcdrb"]);
 
-    assert!(
-        output.stderr.contains("`hosts` cannot take"),
-        "{}",
-        output.stderr
-    );
+    assert!(output.stderr.contains("`hosts` cannot take"), "{}", output.stderr);
     assert!(!output.stderr.contains("m#"), "{}", output.stderr);
 }
 
@@ -431,10 +389,7 @@ fn the_summary_of_an_offline_plan_names_its_assumption() {
     };
 
     let moved = summary(&["member-update.etcdrb"]);
-    assert!(
-        moved.contains("only their peer port differs) Loses"),
-        "{moved}"
-    );
+    assert!(moved.contains("only their peer port differs) Loses"), "{moved}");
 
     let replace = ["replace.etcdrb", "-e", "member=etcd2"];
     let healthy = summary(&replace);

@@ -33,9 +33,7 @@ fn fixture(inventory: &str) -> Fixture {
     let fixture = Fixture::new("verbose", RUNBOOK, inventory);
     std::fs::create_dir(fixture.sandbox.path().join("templates")).unwrap();
     fixture.sandbox.write("templates/note.j2", b"one\n");
-    fixture
-        .sandbox
-        .write("templates/lock.j2", b"{{ password }}\n");
+    fixture.sandbox.write("templates/lock.j2", b"{{ password }}\n");
     fixture.sandbox.write("h2.note", b"one\n");
     fixture
 }
@@ -51,12 +49,8 @@ fn each_level_shows_more() {
         assert_eq!(output.stdout, "");
         output.stderr
     };
-    let (none, one, two, three) = (
-        stderr_of(&[]),
-        stderr_of(&["-v"]),
-        stderr_of(&["-vv"]),
-        stderr_of(&["-vvv"]),
-    );
+    let (none, one, two, three) =
+        (stderr_of(&[]), stderr_of(&["-v"]), stderr_of(&["-vv"]), stderr_of(&["-vvv"]));
     let results = "h1: changed    write ";
     for (text, is_shown) in [(&none, false), (&one, true), (&two, true), (&three, true)] {
         assert_eq!(text.contains(results), is_shown, "{text}");
@@ -70,11 +64,7 @@ fn each_level_shows_more() {
         }
     }
     for (text, is_shown) in [(&two, false), (&three, true)] {
-        assert_eq!(
-            text.contains("h1: a shell on the control node"),
-            is_shown,
-            "{text}"
-        );
+        assert_eq!(text.contains("h1: a shell on the control node"), is_shown, "{text}");
     }
 }
 
@@ -103,15 +93,9 @@ fn never_shows_secrets() {
     let fixture = fixture(&inventory);
     let path = install_fake_sudo(&fixture.sandbox);
     let words = [&EXEC[..], &["-e", "password=canary-77e1", "-vvvv"]].concat();
-    let output = fixture
-        .sandbox
-        .runbook_with(&[("PATH", path.as_str())], &words);
+    let output = fixture.sandbox.runbook_with(&[("PATH", path.as_str())], &words);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
-    assert!(
-        output.stderr.contains("h1: sudo to root, with a password"),
-        "{}",
-        output.stderr
-    );
+    assert!(output.stderr.contains("h1: sudo to root, with a password"), "{}", output.stderr);
     for secret in ["canary-5d1", "canary-77e1"] {
         assert!(!output.stderr.contains(secret), "{}", output.stderr);
         assert!(!output.stdout.contains(secret), "{}", output.stdout);
@@ -127,9 +111,7 @@ h1 ansible_host=127.0.0.1 ansible_port=1 ansible_user=ann ansible_ssh_common_arg
 ";
     let fixture = fixture(inventory);
     let output =
-        fixture
-            .sandbox
-            .runbook(&["plan", "own.etcdrb", "-i", "web.inv", "-e", "dir=.", "-vvv"]);
+        fixture.sandbox.runbook(&["plan", "own.etcdrb", "-i", "web.inv", "-e", "dir=.", "-vvv"]);
     assert_eq!(output.code, 4, "{}{}", output.stdout, output.stderr);
     let line = output.stderr.lines().find(|l| l.starts_with("h1: ssh "));
     let line = line.unwrap_or_else(|| panic!("{}", output.stderr));

@@ -38,10 +38,7 @@ impl Writer {
     fn start(cluster: &LocalCluster) -> Self {
         let pki = cluster.sandbox.path().join("pki");
         let files = ["ca.crt", "client.crt", "client.key"].map(|name| pki.join(name));
-        let endpoints = cluster
-            .ports
-            .iter()
-            .map(|(port, _)| format!("127.0.0.1:{port}"));
+        let endpoints = cluster.ports.iter().map(|(port, _)| format!("127.0.0.1:{port}"));
         let client = Command::new("python3")
             .arg(Path::new(LAB).join("support/writer.py"))
             .args(files)
@@ -73,18 +70,13 @@ fn running_versions(cluster: &LocalCluster) -> Vec<String> {
 
 fn settings(cluster: &LocalCluster) -> Vec<String> {
     let files = (1..=3).map(|n| cluster.sandbox.path().join(format!("e{n}/etcd.conf")));
-    files
-        .map(|file| fs::read_to_string(file).unwrap())
-        .collect()
+    files.map(|file| fs::read_to_string(file).unwrap()).collect()
 }
 
 /// Runs tests of a shipped runbook in the simulated cluster.
 fn run_tests(runbook: &str, tests: &str) {
     let sandbox = Sandbox::new();
-    let path = format!(
-        "{}/../../playbooks/{runbook}.etcdrb",
-        env!("CARGO_MANIFEST_DIR")
-    );
+    let path = format!("{}/../../playbooks/{runbook}.etcdrb", env!("CARGO_MANIFEST_DIR"));
     let text = fs::read_to_string(path).unwrap() + tests;
     sandbox.write("own.etcdrb", text.as_bytes());
     let output = sandbox.runbook(&["test", "own.etcdrb"]);
@@ -188,20 +180,9 @@ fn upgrades_through_three_minor_versions_lose_no_write() {
     let archives = cluster.sandbox.path().join("archives");
     fill(&archives, &["3.5.36", "3.7.4"]);
     cluster.write_inventory("3.inv", &[1, 2, 3], FROM_DIRECTORY);
-    let up = [
-        "exec",
-        "upgrade",
-        "-i",
-        "3.inv",
-        "--yes",
-        "-e",
-        "version=3.7.4",
-    ];
-    let missing = [
-        "no archive of etcd 3.6.17",
-        "only 3.5.36, 3.7.4",
-        "download `etcd-v3.6.17-linux-",
-    ];
+    let up = ["exec", "upgrade", "-i", "3.inv", "--yes", "-e", "version=3.7.4"];
+    let missing =
+        ["no archive of etcd 3.6.17", "only 3.5.36, 3.7.4", "download `etcd-v3.6.17-linux-"];
     cluster.assert_refuses(10, &up, &missing);
     fill(&archives, &["3.5.36", "3.6.17", "3.7.4"]);
     let last = archives.join(archive("3.7.4").file_name().unwrap());
@@ -241,12 +222,7 @@ const BAD_STATES: [BadState; 2] = [
             ("", "3.6.4", 3, &["may not start", "use 3.6.17 instead"]),
             ("", "3.7.3", 3, &["may not start", "use 3.7.4 instead"]),
             (V2_API, "3.6.17", 3, &["keys of the v2 API"]),
-            (
-                "",
-                "3.6.17",
-                3,
-                &["keys of the v2 API", "delete the v2 data"],
-            ),
+            ("", "3.6.17", 3, &["keys of the v2 API", "delete the v2 data"]),
         ],
     },
     BadState {
@@ -305,30 +281,17 @@ fn the_check_for_v2_data_gets_the_log_and_a_tool_that_has_it() {
     let cluster = LocalCluster::prepare(3, variables);
     let mut inventory = fs::read_to_string(cluster.sandbox.path().join("3.inv")).unwrap();
     for n in 1..=3 {
-        inventory = inventory.replace(
-            &format!("etcd{n} "),
-            &format!("etcd{n} etcd_wal_dir=e{n}/fast/wal "),
-        );
+        inventory = inventory
+            .replace(&format!("etcd{n} "), &format!("etcd{n} etcd_wal_dir=e{n}/fast/wal "));
     }
     cluster.sandbox.write("3.inv", inventory.as_bytes());
     let archives = cluster.sandbox.path().join("archives");
     fill(&archives, &["3.5.36"]);
     cluster.succeeds(&["exec", "deploy", "-i", "3.inv", "--yes"]);
     fill(&archives, &["3.5.36", "3.6.17"]);
-    let up = [
-        "exec",
-        "upgrade",
-        "-i",
-        "3.inv",
-        "--yes",
-        "-e",
-        "version=3.6.17",
-    ];
+    let up = ["exec", "upgrade", "-i", "3.inv", "--yes", "-e", "version=3.6.17"];
 
-    let (tool, kept) = (
-        cluster.sandbox.path().join("e1/bin/etcdutl"),
-        archives.join("kept"),
-    );
+    let (tool, kept) = (cluster.sandbox.path().join("e1/bin/etcdutl"), archives.join("kept"));
     fs::rename(&tool, &kept).unwrap();
     let newer = archive("3.6.17").with_file_name("bin/etcdutl");
     std::os::unix::fs::symlink(newer, &tool).unwrap();

@@ -50,10 +50,7 @@ pub fn bin_dir(version: &str) -> PathBuf {
 }
 
 fn version_of(dir: &Path) -> Option<String> {
-    let out = Command::new(dir.join("etcd"))
-        .arg("--version")
-        .output()
-        .ok()?;
+    let out = Command::new(dir.join("etcd")).arg("--version").output().ok()?;
     let text = String::from_utf8(out.stdout).ok()?;
     let first = text.lines().next()?;
     Some(first.strip_prefix("etcd Version: ")?.to_owned())
@@ -76,12 +73,7 @@ pub struct ClusterOptions<'a> {
 
 impl Default for ClusterOptions<'_> {
     fn default() -> Self {
-        Self {
-            version: "3.5.36",
-            members: 1,
-            scheme: Scheme::Https,
-            flags: &[],
-        }
+        Self { version: "3.5.36", members: 1, scheme: Scheme::Https, flags: &[] }
     }
 }
 
@@ -117,10 +109,7 @@ impl TestCluster {
 
     /// Chooses addresses, ports and directories. Starts nothing, and creates no certificates.
     pub fn prepare(options: &ClusterOptions<'_>) -> Self {
-        let dir = tempfile::Builder::new()
-            .prefix("runbook-etcd-")
-            .tempdir()
-            .unwrap();
+        let dir = tempfile::Builder::new().prefix("runbook-etcd-").tempdir().unwrap();
         let address = unique_address();
         let members = (1..=options.members)
             .map(|n| member(&format!("e{n}"), &address, options.scheme, dir.path()))
@@ -183,11 +172,8 @@ impl TestCluster {
 
     /// Starts a member's process. `state` is `new` or `existing`.
     pub fn start_member(&mut self, i: usize, state: &str) {
-        let initial: Vec<_> = self
-            .members
-            .iter()
-            .map(|m| format!("{}={}", m.spec.name, m.spec.peer_url()))
-            .collect();
+        let initial: Vec<_> =
+            self.members.iter().map(|m| format!("{}={}", m.spec.name, m.spec.peer_url())).collect();
         self.start_member_with(i, state, &initial.join(","), "test");
     }
 
@@ -196,11 +182,7 @@ impl TestCluster {
         let log = fs::File::options()
             .append(true)
             .create(true)
-            .open(
-                self.dir
-                    .path()
-                    .join(format!("{}.log", self.members[i].spec.name)),
-            )
+            .open(self.dir.path().join(format!("{}.log", self.members[i].spec.name)))
             .unwrap();
         let member = &self.members[i];
         let spec = &member.spec;
@@ -308,8 +290,7 @@ impl TestCluster {
             return true;
         };
         let stat = fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap_or_default();
-        stat.rsplit_once(") ")
-            .is_none_or(|(_, rest)| rest.starts_with('Z'))
+        stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with('Z'))
     }
 
     /// The last lines of a member's log, without those about health checks.
@@ -343,10 +324,8 @@ impl TestCluster {
     /// Sends a signal, such as `STOP` or `CONT`.
     pub fn signal(&self, i: usize, signal: &str) {
         let pid = self.members[i].process.as_ref().expect("runs").id();
-        let sent = Command::new("kill")
-            .args([&format!("-{signal}"), &pid.to_string()])
-            .status()
-            .unwrap();
+        let sent =
+            Command::new("kill").args([&format!("-{signal}"), &pid.to_string()]).status().unwrap();
         assert!(sent.success());
         let deadline = Instant::now() + WAIT_TIMEOUT;
         // The threads of a process don't all stop at the same time.
@@ -360,9 +339,7 @@ impl TestCluster {
     pub fn etcdctl(&self, i: usize, arguments: &[&str]) -> String {
         let spec = &self.members[i].spec;
         let mut command = Command::new(self.bin.join("etcdctl"));
-        command
-            .env("ETCDCTL_API", "3")
-            .args(["--endpoints", &spec.client_url()]);
+        command.env("ETCDCTL_API", "3").args(["--endpoints", &spec.client_url()]);
         if spec.scheme == Scheme::Https {
             let pki = self.pki();
             command
@@ -444,9 +421,7 @@ fn all_stopped(pid: u32) -> bool {
 /// The body of an HTTP response.
 fn get(address: &str, port: u16, path: &str) -> Option<String> {
     let mut stream = TcpStream::connect((address, port)).ok()?;
-    stream
-        .set_read_timeout(Some(Duration::from_secs(10)))
-        .ok()?;
+    stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
     write!(stream, "GET {path} HTTP/1.0\r\n\r\n").ok()?;
     let mut text = String::new();
     stream.read_to_string(&mut text).ok()?;

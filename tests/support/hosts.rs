@@ -31,18 +31,11 @@ impl Lab {
     pub fn with_connection(connection: Connection) -> Self {
         let host = HostName::new("h1");
         let dir = tempfile::Builder::new().prefix("rb").tempdir().unwrap();
-        let mut settings = WorldSettings::new(
-            BTreeMap::from([(host.clone(), connection)]),
-            dir.path().join("c"),
-        );
+        let mut settings =
+            WorldSettings::new(BTreeMap::from([(host.clone(), connection)]), dir.path().join("c"));
         settings.host_state_root = Some(dir.path().join("state").display().to_string());
         settings.reconnect_s = 10;
-        Self {
-            world: RealWorld::new(settings.clone()),
-            settings,
-            host,
-            dir,
-        }
+        Self { world: RealWorld::new(settings.clone()), settings, host, dir }
     }
 
     /// Another world with the same settings.
@@ -68,20 +61,14 @@ impl Lab {
     /// Takes the lock for a run.
     pub async fn locked(self, run: &str) -> Self {
         assert_eq!(
-            self.world
-                .lock(&self.host, "c", &lock_facts(run), &Default::default())
-                .await
-                .unwrap(),
+            self.world.lock(&self.host, "c", &lock_facts(run), &Default::default()).await.unwrap(),
             Ok(())
         );
         self
     }
 
     pub async fn lock(&self, run: &str) {
-        let taken = self
-            .world
-            .lock(&self.host, "c", &lock_facts(run), &Default::default())
-            .await;
+        let taken = self.world.lock(&self.host, "c", &lock_facts(run), &Default::default()).await;
         assert_eq!(taken.unwrap(), Ok(()));
     }
 
@@ -139,21 +126,13 @@ pub fn done(changed: bool) -> Outcome {
 #[allow(dead_code, reason = "each test target uses its part")]
 pub fn failed(outcome: &Outcome) -> (Option<i32>, &str, &str) {
     match outcome {
-        Outcome::Failed {
-            status,
-            reason,
-            output,
-        } => (*status, reason, output),
+        Outcome::Failed { status, reason, output } => (*status, reason, output),
         other => panic!("{other:?}"),
     }
 }
 
 /// The user that runs this test.
 pub fn whoami() -> String {
-    let out = std::process::Command::new("id")
-        .arg("-un")
-        .output()
-        .unwrap()
-        .stdout;
+    let out = std::process::Command::new("id").arg("-un").output().unwrap().stdout;
     String::from_utf8(out).unwrap().trim().to_owned()
 }

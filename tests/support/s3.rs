@@ -43,14 +43,7 @@ impl S3Server {
         server.has_versions = true;
         server.run();
         let lock = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
-        server
-            .call(
-                "PUT",
-                "lab",
-                "",
-                &["x-amz-bucket-object-lock-enabled: true"],
-            )
-            .unwrap();
+        server.call("PUT", "lab", "", &["x-amz-bucket-object-lock-enabled: true"]).unwrap();
         server.call("PUT", "lab?object-lock=", lock, &[]).unwrap();
         server
     }
@@ -100,10 +93,7 @@ impl S3Server {
     }
 
     fn start_on(disk: Option<u32>, buckets: &[&str]) -> Self {
-        let dir = tempfile::Builder::new()
-            .prefix("runbook-s3-")
-            .tempdir_in("/var/tmp")
-            .unwrap();
+        let dir = tempfile::Builder::new().prefix("runbook-s3-").tempdir_in("/var/tmp").unwrap();
         let mut server = Self {
             dir,
             port: free_port("127.0.0.1"),
@@ -145,12 +135,7 @@ impl S3Server {
             .args(self.is_read_only.then_some("--readonly"))
             .args(self.certificates.iter().flat_map(|dir| {
                 let file = |name| dir.join(name).into_os_string();
-                [
-                    "--cert".into(),
-                    file("server.crt"),
-                    "--key".into(),
-                    file("server.key"),
-                ]
+                ["--cert".into(), file("server.crt"), "--key".into(), file("server.key")]
             }))
             .arg("--iam-dir")
             .arg(self.dir.path().join("users"))

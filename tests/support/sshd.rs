@@ -108,10 +108,7 @@ impl Sshd {
             ]
             .map(str::to_owned)
             .into_iter()
-            .chain([format!(
-                "UserKnownHostsFile={}",
-                self.known_hosts().display()
-            )])
+            .chain([format!("UserKnownHostsFile={}", self.known_hosts().display())])
             .collect(),
             connect_timeout_s: Some(5),
             ..Connection::default()
@@ -251,9 +248,7 @@ async fn copy(
             tokio::time::sleep(std::mem::take(&mut owed)).await;
         }
         let left = state.budget.load(Ordering::SeqCst);
-        state
-            .passed
-            .fetch_add(i64::try_from(n).unwrap(), Ordering::SeqCst);
+        state.passed.fetch_add(i64::try_from(n).unwrap(), Ordering::SeqCst);
         if left < 0 {
             if to.write_all(&chunk[..n]).await.is_err() {
                 return;
@@ -270,8 +265,6 @@ async fn copy(
             state.budget.store(-1, Ordering::SeqCst);
             return;
         }
-        state
-            .budget
-            .fetch_sub(i64::try_from(n).unwrap(), Ordering::SeqCst);
+        state.budget.fetch_sub(i64::try_from(n).unwrap(), Ordering::SeqCst);
     }
 }

@@ -76,13 +76,7 @@ pub static HABITS: &[Habit] = &[
         example: "step \"Create the directory\" on members parallel {\n  directory \"/srv/app\" mode 0750\n}",
     },
     Habit {
-        words: &[
-            "vars",
-            "vars_files",
-            "vars_prompt",
-            "set_fact",
-            "include_vars",
-        ],
+        words: &["vars", "vars_files", "vars_prompt", "set_fact", "include_vars"],
         advice: "declare each value; a `param` is set by `-e`, or by an inventory variable of its name",
         place: Place::Runbook,
         example: "param port: int = 8080\nlet address = \"localhost:{port}\"",
@@ -149,13 +143,7 @@ pub static HABITS: &[Habit] = &[
         example: "run \"backup.etcdrb\"",
     },
     Habit {
-        words: &[
-            "become",
-            "become_user",
-            "become_method",
-            "remote_user",
-            "sudo",
-        ],
+        words: &["become", "become_user", "become_method", "remote_user", "sudo"],
         advice: "remove it: the inventory says how to log in, with `ansible_user`, `ansible_become=true` and `ansible_become_user`; or pass `--become`",
         place: Place::Runbook,
         example: "",

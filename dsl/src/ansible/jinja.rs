@@ -30,26 +30,16 @@ pub(crate) fn jinja_in_text(
             return None;
         }
         let start = text.start + at;
-        let span = Span {
-            start,
-            end: start + inside.len() + "{{}}".len(),
-            ..text
-        };
-        let found = Diagnostic::new(
-            Code::AnsibleHabit,
-            "double braces don't insert a value",
-            span,
-        )
-        .label("Ansible's syntax");
+        let span = Span { start, end: start + inside.len() + "{{}}".len(), ..text };
+        let found = Diagnostic::new(Code::AnsibleHabit, "double braces don't insert a value", span)
+            .label("Ansible's syntax");
         let ours = format!("{{{}}}", variable(name).unwrap_or(name));
         Some(if is_multiline {
             found.help("multi-line text is taken literally: write `$NAME` in the program, and `with NAME = VALUE` after it")
         } else if inside.contains('|') {
             found.help(format!("write `{ours}`; only templates have filters"))
         } else if is_known {
-            found
-                .help(format!("write `{ours}`"))
-                .replace_with(Some(&ours))
+            found.help(format!("write `{ours}`")).replace_with(Some(&ours))
         } else {
             found.help(format!("write `{ours}`, and declare it with `param`, `let` or `for`; for literal braces, leave out the spaces"))
         })

@@ -21,10 +21,7 @@ pub(crate) fn explain_habits(
     sources: &[SourceText],
     loader: &dyn Loader,
 ) -> Vec<Diagnostic> {
-    if let Some(playbook) = sources
-        .first()
-        .and_then(|source| explain_playbook(&source.text))
-    {
+    if let Some(playbook) = sources.first().and_then(|source| explain_playbook(&source.text)) {
         return playbook;
     }
     let mut explained = Vec::new();
@@ -43,10 +40,8 @@ pub(crate) fn explain_habits(
             continue;
         }
         let text = source.map_or("", |source| &source.text);
-        let is_syntax = matches!(
-            problem.code(),
-            Code::Syntax | Code::UnknownStatement | Code::NoRunbook
-        );
+        let is_syntax =
+            matches!(problem.code(), Code::Syntax | Code::UnknownStatement | Code::NoRunbook);
         let found = if is_syntax {
             explain_syntax(text, span).map(|(found, end)| {
                 covered = Span { end, ..span };
@@ -66,18 +61,12 @@ fn explain_playbook(text: &str) -> Option<Vec<Diagnostic>> {
         !line.text.is_empty() && !line.text.starts_with('#') && line.text != "---"
     };
     let mut lines = lines_from(text, 0).filter(is_content).peekable();
-    let first = lines
-        .peek()
-        .filter(|line| line.is_list_item && line.key().is_some())?;
+    let first = lines.peek().filter(|line| line.is_list_item && line.key().is_some())?;
     let message = "this is an Ansible playbook, not a runbook";
     let mut found = vec![
-        Diagnostic::new(
-            Code::AnsibleHabit,
-            message,
-            span_of(first.start, first.text),
-        )
-        .label("YAML")
-        .help(PLAYBOOK.help()),
+        Diagnostic::new(Code::AnsibleHabit, message, span_of(first.start, first.text))
+            .label("YAML")
+            .help(PLAYBOOK.help()),
     ];
     let mut covered = 0;
     for line in lines {
@@ -87,10 +76,7 @@ fn explain_playbook(text: &str) -> Option<Vec<Diagnostic>> {
             && let Some((new, end)) = explain_key(text, &line)
         {
             covered = end;
-            if found
-                .iter()
-                .all(|known| known.help_text() != new.help_text())
-            {
+            if found.iter().all(|known| known.help_text() != new.help_text()) {
                 found.push(new);
             }
         }
@@ -123,9 +109,7 @@ fn explain_syntax(text: &str, span: Span) -> Option<(Diagnostic, usize)> {
     // `when a == b`
     if let Some((head, condition)) = before.get(line.start..)?.rsplit_once(" when ")
         && !condition.contains(['(', '"'])
-        && ["==", "!=", "<", ">"]
-            .iter()
-            .any(|operator| line.text[head.len()..].contains(operator))
+        && ["==", "!=", "<", ">"].iter().any(|operator| line.text[head.len()..].contains(operator))
     {
         let when = span_of(line.start + head.len() + 1, "when");
         return Some((report("when", when, &habit("when")?), line.end()));
@@ -157,13 +141,8 @@ fn explain_key(text: &str, line: &Line<'_>) -> Option<(Diagnostic, usize)> {
         "tasks" | "pre_tasks" | "post_tasks" | "handlers" | "block" | "rescue" | "always"
     );
     let below = lines_from(text, line.start).skip(1);
-    let last = below
-        .take_while(|below| !has_tasks && below.indent > line.indent)
-        .last();
-    Some((
-        report(key, span_of(line.start, key), &habit),
-        last.as_ref().unwrap_or(line).end(),
-    ))
+    let last = below.take_while(|below| !has_tasks && below.indent > line.indent).last();
+    Some((report(key, span_of(line.start, key), &habit), last.as_ref().unwrap_or(line).end()))
 }
 
 fn explain_unknown_word(text: &str, problem: &Diagnostic) -> Option<Diagnostic> {
@@ -183,10 +162,7 @@ fn explain_unknown_word(text: &str, problem: &Diagnostic) -> Option<Diagnostic> 
             is_option
                 || matches!(
                     habit.words,
-                    [
-                        "loop" | "register" | "notify" | "when" | "become" | "daemon_reload",
-                        ..
-                    ]
+                    ["loop" | "register" | "notify" | "when" | "become" | "daemon_reload", ..]
                 )
         }),
         Code::UndefinedName | Code::TemplateUndefined => match variable(word) {
@@ -218,10 +194,7 @@ fn explain_unknown_word(text: &str, problem: &Diagnostic) -> Option<Diagnostic> 
 }
 
 fn variable(name: &str) -> Option<&'static str> {
-    VARIABLES
-        .iter()
-        .find(|(theirs, _)| *theirs == name)
-        .map(|(_, ours)| *ours)
+    VARIABLES.iter().find(|(theirs, _)| *theirs == name).map(|(_, ours)| *ours)
 }
 
 fn report(word: &str, span: Span, habit: &Habit) -> Diagnostic {
@@ -276,9 +249,5 @@ fn first_name(text: &str) -> &str {
 }
 
 fn span_of(start: usize, text: &str) -> Span {
-    Span {
-        source: 0,
-        start,
-        end: start + text.len(),
-    }
+    Span { source: 0, start, end: start + text.len() }
 }

@@ -23,13 +23,7 @@ pub(super) const fn positional(
     ty: ArgumentType,
     doc: &'static str,
 ) -> Argument {
-    Argument {
-        name,
-        label: None,
-        ty,
-        optional: false,
-        doc,
-    }
+    Argument { name, label: None, ty, optional: false, doc }
 }
 
 /// A required argument after a keyword.
@@ -39,19 +33,10 @@ pub(super) const fn labeled(
     ty: ArgumentType,
     doc: &'static str,
 ) -> Argument {
-    Argument {
-        name,
-        label: Some(label),
-        ty,
-        optional: false,
-        doc,
-    }
+    Argument { name, label: Some(label), ty, optional: false, doc }
 }
 
 /// Makes an argument optional.
 pub(super) const fn optional(argument: Argument) -> Argument {
-    Argument {
-        optional: true,
-        ..argument
-    }
+    Argument { optional: true, ..argument }
 }

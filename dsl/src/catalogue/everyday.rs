@@ -15,10 +15,7 @@ const EVERYDAY: [&str; 3] = [
 /// The everyday entries, and the others.
 pub fn by_use<T>(entries: &[T], name: fn(&T) -> &str) -> [Vec<&T>; 2] {
     let is_everyday = |entry: &&T| {
-        EVERYDAY
-            .iter()
-            .flat_map(|words| words.split(' '))
-            .any(|word| word == name(entry))
+        EVERYDAY.iter().flat_map(|words| words.split(' ')).any(|word| word == name(entry))
     };
     let (everyday, others) = entries.iter().partition(is_everyday);
     [everyday, others]

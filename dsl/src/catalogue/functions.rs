@@ -86,11 +86,7 @@ pub struct FunctionEntry {
     pub example: &'static str,
 }
 
-const TARGET: &[Argument] = &[positional(
-    "target",
-    ArgumentType::Target,
-    "hosts to choose from",
-)];
+const TARGET: &[Argument] = &[positional("target", ArgumentType::Target, "hosts to choose from")];
 
 const HOSTS_AND_VALUE: &[Argument] = &[
     positional("hosts", ArgumentType::Target, "the hosts to compare"),
@@ -129,11 +125,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
     FunctionEntry {
         function: Function::Group,
         name: "group",
-        arguments: &[positional(
-            "name",
-            ArgumentType::WordOrText,
-            "inventory group",
-        )],
+        arguments: &[positional("name", ArgumentType::WordOrText, "inventory group")],
         result: || Type::Target,
         may_be_empty: false,
         doc: "the hosts of an inventory group; none if the group doesn't exist",
@@ -270,11 +262,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
     FunctionEntry {
         function: Function::ClientUrls,
         name: "client-urls",
-        arguments: &[positional(
-            "target",
-            ArgumentType::Target,
-            "hosts of members",
-        )],
+        arguments: &[positional("target", ArgumentType::Target, "hosts of members")],
         result: || Type::Text,
         may_be_empty: false,
         doc: "the members' client URLs, separated by commas",
@@ -283,11 +271,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
     FunctionEntry {
         function: Function::Count,
         name: "count",
-        arguments: &[positional(
-            "values",
-            ArgumentType::Target,
-            "hosts, a list or a map",
-        )],
+        arguments: &[positional("values", ArgumentType::Target, "hosts, a list or a map")],
         result: || Type::Int,
         may_be_empty: false,
         doc: "the number of hosts, or of values in a list or a map. In a condition, `count(HOSTS where ...)` counts again at each check",
@@ -315,11 +299,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
     FunctionEntry {
         function: Function::Number,
         name: "number",
-        arguments: &[positional(
-            "text",
-            TEXT,
-            "decimal digits; spaces around them are ignored",
-        )],
+        arguments: &[positional("text", TEXT, "decimal digits; spaces around them are ignored")],
         result: || Type::Int,
         may_be_empty: false,
         doc: "the whole number in a text or in a program's output",
@@ -329,11 +309,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         function: Function::VersionPath,
         name: "version-path",
         arguments: &[
-            positional(
-                "members",
-                ArgumentType::Target,
-                "the members whose version changes",
-            ),
+            positional("members", ArgumentType::Target, "the members whose version changes"),
             positional("version", VERSION, "the version to get to, up or down"),
         ],
         result: || Type::List(Box::new(Type::Version)),
@@ -345,16 +321,8 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         function: Function::NewerMinors,
         name: "newer-minors",
         arguments: &[
-            positional(
-                "hosts",
-                ArgumentType::Target,
-                "the hosts of the members to compare",
-            ),
-            positional(
-                "versions",
-                VERSIONS,
-                "versions, as `version-path` lists them",
-            ),
+            positional("hosts", ArgumentType::Target, "the hosts of the members to compare"),
+            positional("versions", VERSIONS, "versions, as `version-path` lists them"),
         ],
         result: || Type::List(Box::new(Type::Version)),
         may_be_empty: true,
@@ -365,11 +333,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         function: Function::Lookup,
         name: "lookup",
         arguments: &[
-            positional(
-                "map",
-                ArgumentType::Value(&[SimpleType::Map]),
-                "a parameter of type `map`",
-            ),
+            positional("map", ArgumentType::Value(&[SimpleType::Map]), "a parameter of type `map`"),
             positional("name", TEXT, "the name of one of its values"),
         ],
         // The checker takes the type from the map.
@@ -381,11 +345,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
     FunctionEntry {
         function: Function::Key,
         name: "key",
-        arguments: &[positional(
-            "name",
-            TEXT,
-            "the key; `\\xNN` stands for any byte",
-        )],
+        arguments: &[positional("name", TEXT, "the key; `\\xNN` stands for any byte")],
         result: || Type::Optional(Box::new(Type::Text)),
         may_be_empty: false,
         doc: "the value of exactly this key when the plan is made, or at each check of a condition; unset if the key doesn't exist. Plans and journals show the value wherever it is used, so don't read secrets with it",
@@ -394,11 +354,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
     FunctionEntry {
         function: Function::Setting,
         name: "setting",
-        arguments: &[positional(
-            "name",
-            TEXT,
-            "one of etcd's flags, without `--`",
-        )],
+        arguments: &[positional("name", TEXT, "one of etcd's flags, without `--`")],
         result: || Type::Optional(Box::new(Type::Text)),
         may_be_empty: false,
         doc: "the value that the host's member runs with when the plan is made or a condition is checked, or would start with if it is stopped; unset if the member uses etcd's default",
@@ -416,11 +372,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
     FunctionEntry {
         function: Function::SnapshotInspect,
         name: "snapshot.inspect",
-        arguments: &[positional(
-            "path",
-            PATH,
-            "snapshot file on the control node",
-        )],
+        arguments: &[positional("path", PATH, "snapshot file on the control node")],
         result: || Type::Snapshot,
         may_be_empty: false,
         doc: "facts about a snapshot file: size, revision, sha256, hash, total-keys",
@@ -440,10 +392,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
 impl Function {
     pub fn entry(self) -> &'static FunctionEntry {
         // INVARIANT: a test checks that every function has an entry.
-        FUNCTIONS
-            .iter()
-            .find(|e| e.function == self)
-            .unwrap_or(&FUNCTIONS[0])
+        FUNCTIONS.iter().find(|e| e.function == self).unwrap_or(&FUNCTIONS[0])
     }
 
     /// As written in a runbook.
@@ -453,9 +402,6 @@ impl Function {
 
     /// The function of this name.
     pub fn parse(name: &str) -> Option<Self> {
-        FUNCTIONS
-            .iter()
-            .find(|e| e.name == name)
-            .map(|e| e.function)
+        FUNCTIONS.iter().find(|e| e.name == name).map(|e| e.function)
     }
 }

@@ -139,14 +139,8 @@ const PATH_ARG: Argument = positional("path", PATH, "snapshot file on the contro
 
 const MEMBERS: &[Argument] = &[MEMBERS_ARG];
 const HOSTS: &[Argument] = &[HOSTS_ARG];
-const SNAPSHOT: &[Argument] = &[
-    PATH_ARG,
-    optional(positional(
-        "sha256",
-        SHA256,
-        "expected SHA-256 of the whole file",
-    )),
-];
+const SNAPSHOT: &[Argument] =
+    &[PATH_ARG, optional(positional("sha256", SHA256, "expected SHA-256 of the whole file"))];
 const MEMBERS_SNAPSHOT: &[Argument] = &[MEMBERS_ARG, PATH_ARG];
 const DISK: &[Argument] = &[
     HOSTS_ARG,
@@ -170,10 +164,8 @@ const TOOLS: &[Argument] = &[
     ),
 ];
 const REVISION: &[Argument] = &[MEMBERS_ARG, positional("revision", INT, "lowest revision")];
-const CERTIFICATES: &[Argument] = &[
-    MEMBERS_ARG,
-    positional("within", DURATION, "how long from now"),
-];
+const CERTIFICATES: &[Argument] =
+    &[MEMBERS_ARG, positional("within", DURATION, "how long from now")];
 
 const SETTLED: &[Argument] = &[
     MEMBERS_ARG,
@@ -183,29 +175,15 @@ const SETTLED: &[Argument] = &[
         "members about to be removed; they aren't checked",
     )),
 ];
-const REMOVAL: &[Argument] = &[
-    MEMBERS_ARG,
-    positional("leaving", ArgumentType::Target, "members to be removed"),
-];
+const REMOVAL: &[Argument] =
+    &[MEMBERS_ARG, positional("leaving", ArgumentType::Target, "members to be removed")];
 
-const JOINING: &[Argument] = &[positional(
-    "joining",
-    ArgumentType::Target,
-    "members to be added",
-)];
-const AHEAD: &[Argument] = &[
-    MEMBERS_ARG,
-    positional(
-        "chosen",
-        ArgumentType::Target,
-        "the member whose data is kept",
-    ),
-];
+const JOINING: &[Argument] = &[positional("joining", ArgumentType::Target, "members to be added")];
+const AHEAD: &[Argument] =
+    &[MEMBERS_ARG, positional("chosen", ArgumentType::Target, "the member whose data is kept")];
 
-const TO_VERSION: &[Argument] = &[
-    MEMBERS_ARG,
-    positional("version", VERSION, "a version, such as 3.5.16"),
-];
+const TO_VERSION: &[Argument] =
+    &[MEMBERS_ARG, positional("version", VERSION, "a version, such as 3.5.16")];
 const THROUGH_VERSIONS: &[Argument] = &[
     MEMBERS_ARG,
     positional(
@@ -218,14 +196,10 @@ const STARTABLE: &[Argument] = &[
     positional("path", PATH, "snapshot file on the control node"),
     positional("versions", VERSIONS, "a version, or several"),
 ];
-const SIZE: &[Argument] = &[
-    MEMBERS_ARG,
-    positional("size", TEXT, "`small`, `medium`, `large` or `xlarge`"),
-];
-const FSYNC: &[Argument] = &[
-    MEMBERS_ARG,
-    positional("within", DURATION, "upper limit for the 99th percentile"),
-];
+const SIZE: &[Argument] =
+    &[MEMBERS_ARG, positional("size", TEXT, "`small`, `medium`, `large` or `xlarge`")];
+const FSYNC: &[Argument] =
+    &[MEMBERS_ARG, positional("within", DURATION, "upper limit for the 99th percentile")];
 const BUMPS: &[Argument] = &[
     MEMBERS_ARG,
     positional(
@@ -236,11 +210,7 @@ const BUMPS: &[Argument] = &[
     positional("bump", INT, "number of revisions to skip"),
 ];
 const ETCD_SERVERS: &[Argument] = &[
-    positional(
-        "apis",
-        ArgumentType::Target,
-        "hosts of the API servers; can be empty",
-    ),
+    positional("apis", ArgumentType::Target, "hosts of the API servers; can be empty"),
     MEMBERS_ARG,
 ];
 const CHOICE: &[Argument] = &[positional("value", BOOL, "an expression without guards")];
@@ -253,14 +223,7 @@ const fn entry(
     doc: &'static str,
     example: &'static str,
 ) -> GuardEntry {
-    GuardEntry {
-        guard,
-        name,
-        asks,
-        arguments,
-        doc,
-        example,
-    }
+    GuardEntry { guard, name, asks, arguments, doc, example }
 }
 
 /// All guards, in the order of docs/reference/catalogue.md.
@@ -678,10 +641,7 @@ pub static GUARDS: &[GuardEntry] = &[
 impl GuardName {
     pub fn entry(self) -> &'static GuardEntry {
         // INVARIANT: a test checks that every guard has an entry.
-        GUARDS
-            .iter()
-            .find(|e| e.guard == self)
-            .unwrap_or(&GUARDS[0])
+        GUARDS.iter().find(|e| e.guard == self).unwrap_or(&GUARDS[0])
     }
 
     /// Whether its first argument can be omitted. With a second set of hosts that it needs, a reader

@@ -13,14 +13,8 @@ pub enum HostFact {
 }
 
 impl HostFact {
-    pub const ALL: [Self; 6] = [
-        Self::Os,
-        Self::OsVersion,
-        Self::Arch,
-        Self::Cores,
-        Self::Memory,
-        Self::Kernel,
-    ];
+    pub const ALL: [Self; 6] =
+        [Self::Os, Self::OsVersion, Self::Arch, Self::Cores, Self::Memory, Self::Kernel];
 
     /// As written after `host.`.
     pub const fn as_str(self) -> &'static str {

@@ -17,9 +17,7 @@ pub enum Place {
 
 impl Place {
     pub fn keywords(self) -> impl Iterator<Item = &'static KeywordEntry> {
-        KEYWORDS
-            .iter()
-            .filter(move |entry| entry.places.contains(&self))
+        KEYWORDS.iter().filter(move |entry| entry.places.contains(&self))
     }
 }
 
@@ -44,11 +42,7 @@ impl KeywordEntry {
 
     /// The words that its description quotes, such as those of a test's lines.
     pub(crate) fn quoted_words(&self) -> impl Iterator<Item = &'static str> {
-        self.doc
-            .split('`')
-            .skip(1)
-            .step_by(2)
-            .flat_map(lower_case_words)
+        self.doc.split('`').skip(1).step_by(2).flat_map(lower_case_words)
     }
 }
 

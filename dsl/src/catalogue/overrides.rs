@@ -61,12 +61,7 @@ pub static OVERRIDES: &[OverrideEntry] = &[
     },
     OverrideEntry {
         name: "discard-data",
-        guards: &[
-            "data-kept",
-            "no-backups",
-            "authentication-kept",
-            "v2-keys-kept",
-        ],
+        guards: &["data-kept", "no-backups", "authentication-kept", "v2-keys-kept"],
         advice: "Use it if you accept the loss that the refusal describes. The cluster may then \
                  lack writes that it had acknowledged to clients, or require no login.",
     },

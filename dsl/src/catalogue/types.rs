@@ -77,11 +77,7 @@ pub struct TypeEntry {
 
 /// All types that a parameter can have.
 pub static TYPES: &[TypeEntry] = &[
-    TypeEntry {
-        name: "bool",
-        doc: "`true` or `false`",
-        example: "param force: bool = false",
-    },
+    TypeEntry { name: "bool", doc: "`true` or `false`", example: "param force: bool = false" },
     TypeEntry {
         name: "int",
         doc: "a 64-bit integer; `_` is allowed between digits",
@@ -102,16 +98,8 @@ pub static TYPES: &[TypeEntry] = &[
         doc: "a duration: numbers with the units d, h, m, s, ms, largest first",
         example: "param patience: duration = 1m30s",
     },
-    TypeEntry {
-        name: "string",
-        doc: "text",
-        example: "param note: string = \"planned\"",
-    },
-    TypeEntry {
-        name: "path",
-        doc: "a path on the control node",
-        example: "param snapshot: path",
-    },
+    TypeEntry { name: "string", doc: "text", example: "param note: string = \"planned\"" },
+    TypeEntry { name: "path", doc: "a path on the control node", example: "param snapshot: path" },
     TypeEntry {
         name: "backup",
         doc: "a snapshot file on the control node, or a backup in the cluster's store: `new` for one that the run saves, `latest`, a time such as 2026-12-17T10:00Z for the last one until then, or a name from `runbook backups`",
@@ -127,11 +115,7 @@ pub static TYPES: &[TypeEntry] = &[
         doc: "`expire`, `keep` or `drop`, for `upload`. Only `-e` sets it, never the inventory",
         example: "param leases: leases = expire",
     },
-    TypeEntry {
-        name: "url",
-        doc: "an http or https URL",
-        example: "param peer_url: url",
-    },
+    TypeEntry { name: "url", doc: "an http or https URL", example: "param peer_url: url" },
     TypeEntry {
         name: "host",
         doc: "the name of a host in the inventory; `host(GROUP)` accepts only hosts of that group",
@@ -142,16 +126,8 @@ pub static TYPES: &[TypeEntry] = &[
         doc: "like `host(etcd)`, but also takes a member's name or ID. A member that is on none of the hosts counts as gone",
         example: "param leaving: list(member)",
     },
-    TypeEntry {
-        name: "version",
-        doc: "a version, such as 3.5.16",
-        example: "param to: version",
-    },
-    TypeEntry {
-        name: "sha256",
-        doc: "64 hexadecimal digits",
-        example: "param sha256: sha256?",
-    },
+    TypeEntry { name: "version", doc: "a version, such as 3.5.16", example: "param to: version" },
+    TypeEntry { name: "sha256", doc: "64 hexadecimal digits", example: "param sha256: sha256?" },
     TypeEntry {
         name: "enum",
         doc: "one of the listed words",

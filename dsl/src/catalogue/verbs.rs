@@ -8,18 +8,10 @@ use super::{
     VerbRules,
 };
 
-const MODE: Argument = optional(labeled(
-    "mode",
-    "mode",
-    arguments::MODE,
-    "permission bits, in octal: `0644`",
-));
-const OWNER: Argument = optional(labeled(
-    "owner",
-    "owner",
-    ArgumentType::WordOrText,
-    "owner's name",
-));
+const MODE: Argument =
+    optional(labeled("mode", "mode", arguments::MODE, "permission bits, in octal: `0644`"));
+const OWNER: Argument =
+    optional(labeled("owner", "owner", ArgumentType::WordOrText, "owner's name"));
 const GROUP: Argument = optional(labeled(
     "group",
     "group",
@@ -32,11 +24,8 @@ const KEEP: Argument = optional(labeled(
     ArgumentType::Word(&["nothing"]),
     "`absent keep nothing` deletes at once and without an undo, for a full disk or a secret",
 ));
-const DATA_DIR: Argument = positional(
-    "what",
-    ArgumentType::Word(&["data-dir"]),
-    "the member's data directory",
-);
+const DATA_DIR: Argument =
+    positional("what", ArgumentType::Word(&["data-dir"]), "the member's data directory");
 
 /// All verbs, in the order of docs/reference/catalogue.md.
 pub static VERBS: &[VerbEntry] = &[
@@ -124,11 +113,7 @@ pub static VERBS: &[VerbEntry] = &[
         verb: Verb::Template,
         name: "template",
         arguments: &[
-            positional(
-                "template",
-                ArgumentType::Template,
-                "template next to the runbook",
-            ),
+            positional("template", ArgumentType::Template, "template next to the runbook"),
             labeled("to", "dest", PATH, "absolute path on the host"),
             MODE,
             OWNER,
@@ -261,12 +246,7 @@ pub static VERBS: &[VerbEntry] = &[
             )),
             MODE,
             OWNER,
-            optional(labeled(
-                "group",
-                "group",
-                ArgumentType::WordOrText,
-                "group's name",
-            )),
+            optional(labeled("group", "group", ArgumentType::WordOrText, "group's name")),
             KEEP,
         ],
         effects: &[VerbEffect::ChangesHost],
@@ -415,11 +395,7 @@ pub static VERBS: &[VerbEntry] = &[
     VerbEntry {
         verb: Verb::RemoveUpload,
         name: "remove-upload",
-        arguments: &[positional(
-            "path",
-            PATH,
-            "absolute path on the host, uploaded by this run",
-        )],
+        arguments: &[positional("path", PATH, "absolute path on the host, uploaded by this run")],
         effects: &[VerbEffect::ChangesHost],
         rules: VerbRules {
             member: MemberUse::Optional,
@@ -477,12 +453,7 @@ pub static VERBS: &[VerbEntry] = &[
         verb: Verb::RestoreSecrets,
         name: "restore-secrets",
         arguments: &[
-            labeled(
-                "from",
-                "from",
-                PATH,
-                "backup that was saved with `backup_secrets`",
-            ),
+            labeled("from", "from", PATH, "backup that was saved with `backup_secrets`"),
             optional(labeled(
                 "replace",
                 "replace",
@@ -581,18 +552,8 @@ pub static VERBS: &[VerbEntry] = &[
                 ArgumentType::WordOrText,
                 "the common name, which etcd takes as the client's user; `\"\"` for none",
             ),
-            labeled(
-                "to",
-                "dest",
-                PATH,
-                "absolute path of the certificate on the host",
-            ),
-            optional(labeled(
-                "key",
-                "key",
-                PATH,
-                "its key; by default the same path with `.key`",
-            )),
+            labeled("to", "dest", PATH, "absolute path of the certificate on the host"),
+            optional(labeled("key", "key", PATH, "its key; by default the same path with `.key`")),
             optional(labeled(
                 "ca",
                 "ca",
@@ -602,12 +563,7 @@ pub static VERBS: &[VerbEntry] = &[
             MODE,
             OWNER,
             GROUP,
-            optional(labeled(
-                "days",
-                "days",
-                INT,
-                "how many days it is valid; 365 by default",
-            )),
+            optional(labeled("days", "days", INT, "how many days it is valid; 365 by default")),
             optional(labeled(
                 "renew",
                 "renew",
@@ -634,11 +590,7 @@ pub static VERBS: &[VerbEntry] = &[
     VerbEntry {
         verb: Verb::Uninstall,
         name: "uninstall",
-        arguments: &[positional(
-            "what",
-            ArgumentType::Word(&["etcd"]),
-            "what to remove",
-        )],
+        arguments: &[positional("what", ArgumentType::Word(&["etcd"]), "what to remove")],
         effects: &[VerbEffect::ChangesHost],
         rules: VerbRules {
             member: MemberUse::Needed,
@@ -657,11 +609,7 @@ pub static VERBS: &[VerbEntry] = &[
         verb: Verb::Configure,
         name: "configure",
         arguments: &[
-            positional(
-                "what",
-                ArgumentType::Word(&["member"]),
-                "the member of the host",
-            ),
+            positional("what", ArgumentType::Word(&["member"]), "the member of the host"),
             labeled(
                 "state",
                 "state",
@@ -1117,40 +1065,16 @@ pub static VERBS: &[VerbEntry] = &[
         name: "etcd-role",
         arguments: &[
             positional("name", ArgumentType::WordOrText, "the role"),
-            optional(positional(
-                "state",
-                ArgumentType::Word(&["absent"]),
-                "deletes the role",
-            )),
+            optional(positional("state", ArgumentType::Word(&["absent"]), "deletes the role")),
             optional(positional(
                 "exact",
                 ArgumentType::Word(&["exact"]),
                 "the line is about single keys, not prefixes",
             )),
-            optional(labeled(
-                "read",
-                "read",
-                TEXT,
-                "prefix that it may only read",
-            )),
-            optional(labeled(
-                "write",
-                "write",
-                TEXT,
-                "prefix that it may only write",
-            )),
-            optional(labeled(
-                "readwrite",
-                "readwrite",
-                TEXT,
-                "prefix that it may read and write",
-            )),
-            optional(labeled(
-                "revoke",
-                "revoke",
-                TEXT,
-                "prefix whose permission it loses",
-            )),
+            optional(labeled("read", "read", TEXT, "prefix that it may only read")),
+            optional(labeled("write", "write", TEXT, "prefix that it may only write")),
+            optional(labeled("readwrite", "readwrite", TEXT, "prefix that it may read and write")),
+            optional(labeled("revoke", "revoke", TEXT, "prefix whose permission it loses")),
         ],
         effects: &[VerbEffect::ChangesAccess],
         rules: VerbRules {
@@ -1171,29 +1095,15 @@ pub static VERBS: &[VerbEntry] = &[
         name: "etcd-user",
         arguments: &[
             positional("name", ArgumentType::WordOrText, "the user"),
-            optional(positional(
-                "state",
-                ArgumentType::Word(&["absent"]),
-                "deletes the user",
-            )),
+            optional(positional("state", ArgumentType::Word(&["absent"]), "deletes the user")),
             optional(labeled(
                 "password",
                 "password",
                 ArgumentType::Value(&[SimpleType::Secret]),
                 "without it, a new user can only log in with a certificate, and an existing one keeps its password",
             )),
-            optional(labeled(
-                "role",
-                "role",
-                ArgumentType::WordOrText,
-                "a role that it gets",
-            )),
-            optional(labeled(
-                "revoke",
-                "revoke",
-                ArgumentType::WordOrText,
-                "a role that it loses",
-            )),
+            optional(labeled("role", "role", ArgumentType::WordOrText, "a role that it gets")),
+            optional(labeled("revoke", "revoke", ArgumentType::WordOrText, "a role that it loses")),
         ],
         effects: &[VerbEffect::ChangesAccess],
         rules: VerbRules {

@@ -50,11 +50,8 @@ impl Checker<'_> {
         evaluation: Evaluation,
     ) -> Option<Type> {
         let of_hosts = self.type_of(hosts, evaluation.for_fixed_value());
-        let for_each_host = if evaluation.is_condition() {
-            Evaluation::HostCondition
-        } else {
-            Evaluation::PerHost
-        };
+        let for_each_host =
+            if evaluation.is_condition() { Evaluation::HostCondition } else { Evaluation::PerHost };
         let of_value = self.for_other_hosts(|checker| checker.type_of(value, for_each_host));
 
         let of_hosts = of_hosts?;

@@ -69,7 +69,5 @@ pub(super) fn cluster_sizes(runbook: &CheckedRunbook) -> Vec<usize> {
                 && groups.iter().all(|group| group.value == Expr::Name("etcd".to_owned())))
     });
     let counts = members.into_iter().flat_map(|target| &target.counts);
-    counts
-        .filter_map(|count| usize::try_from(*count).ok())
-        .collect()
+    counts.filter_map(|count| usize::try_from(*count).ok()).collect()
 }

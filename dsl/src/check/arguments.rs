@@ -52,10 +52,7 @@ impl Checker<'_> {
             self.report(
                 Diagnostic::new(
                     Code::MissingArgument,
-                    format!(
-                        "`{of}` is missing its argument `{}`: {}",
-                        missing.name, missing.doc
-                    ),
+                    format!("`{of}` is missing its argument `{}`: {}", missing.name, missing.doc),
                     span,
                 )
                 .label(format!("`{}` is missing", missing.name))
@@ -198,16 +195,14 @@ impl Checker<'_> {
                 self.report_secret(value.span, "a name");
             } else {
                 self.report(
-                    Diagnostic::new(
-                        Code::WrongType,
-                        "expected a word or quoted text",
-                        value.span,
-                    )
-                    .label(format!("this is {}", with_article(&ty)))
-                    .help(match ty {
-                        Type::List(_) => "write one line for each value, or `for` around the line",
-                        _ => "put the value in quotation marks: `\"{value}\"`",
-                    }),
+                    Diagnostic::new(Code::WrongType, "expected a word or quoted text", value.span)
+                        .label(format!("this is {}", with_article(&ty)))
+                        .help(match ty {
+                            Type::List(_) => {
+                                "write one line for each value, or `for` around the line"
+                            }
+                            _ => "put the value in quotation marks: `\"{value}\"`",
+                        }),
                 );
             }
             return None;
@@ -228,9 +223,7 @@ impl Checker<'_> {
                 )
                 .label("read as the word itself")
                 .with_label(declared, "a value with this name is declared here")
-                .help(format!(
-                    "write `\"{{{word}}}\"` for the value, `\"{word}\"` for the word"
-                ))
+                .help(format!("write `\"{{{word}}}\"` for the value, `\"{word}\"` for the word"))
                 .replace_with(Some(&format!("\"{{{word}}}\""))),
             );
             return None;
@@ -350,11 +343,7 @@ fn arity(arguments: &[Argument]) -> String {
     let most = arguments.len();
     let least = arguments.iter().filter(|a| !a.optional).count();
     let noun = if most == 1 { "argument" } else { "arguments" };
-    if least == most {
-        format!("{most} {noun}")
-    } else {
-        format!("{least} to {most} {noun}")
-    }
+    if least == most { format!("{most} {noun}") } else { format!("{least} to {most} {noun}") }
 }
 
 /// A computed text where a constant one would be checked for its form.

@@ -12,10 +12,7 @@ use crate::span::Node;
 
 /// The words of forbidden commands, in order, and the verbs that replace them.
 static BYPASSES: &[(&[&str], &str)] = &[
-    (
-        &["etcd", "--force-new-cluster"],
-        "`recover-majority.etcdrb`",
-    ),
+    (&["etcd", "--force-new-cluster"], "`recover-majority.etcdrb`"),
     (&["etcdctl", "member", "add"], "`add-member as learner`"),
     (&["etcdctl", "member", "promote"], "`promote-member`"),
     (&["etcdctl", "member", "remove"], "`remove-member`"),
@@ -29,10 +26,7 @@ static BYPASSES: &[(&[&str], &str)] = &[
     (&["etcdctl", "defrag"], "`defragment`"),
     (&["etcdctl", "alarm", "disarm"], "`disarm nospace`"),
     (&["systemctl", "stop", "etcd"], "`service etcd stopped`"),
-    (
-        &["systemctl", "restart", "etcd"],
-        "`service etcd restarted`",
-    ),
+    (&["systemctl", "restart", "etcd"], "`service etcd restarted`"),
     (&["systemctl", "start", "etcd"], "`service etcd running`"),
     (&["systemctl", "reboot"], "`reboot`"),
     (&["shutdown", "-r"], "`reboot`"),
@@ -44,9 +38,8 @@ static BYPASSES: &[(&[&str], &str)] = &[
 const DATA_DIR: &str = "member.data_dir";
 
 /// Programs whose later arguments are a command.
-const RUNNERS: [&str; 10] = [
-    "crictl", "docker", "flock", "kubectl", "nerdctl", "podman", "runuser", "sg", "ssh", "su",
-];
+const RUNNERS: [&str; 10] =
+    ["crictl", "docker", "flock", "kubectl", "nerdctl", "podman", "runuser", "sg", "ssh", "su"];
 
 /// Without `keep`, the verb leaves 1,000 revisions, and etcdctl's users usually want none.
 const COMPACT: &str = "`compact keep 0`, or `keep` with the number of revisions to leave,";
@@ -78,9 +71,8 @@ pub(super) fn with_stand_ins(
         TextPart::Literal(text) => text,
         TextPart::Expr(value) => stand_in(value),
     });
-    let variables = variables
-        .iter()
-        .map(|(name, value)| (name.clone(), stand_in(value).to_owned()));
+    let variables =
+        variables.iter().map(|(name, value)| (name.clone(), stand_in(value).to_owned()));
     (text.collect(), variables.collect())
 }
 

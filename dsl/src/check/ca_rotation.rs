@@ -22,14 +22,8 @@ pub(super) fn check(runbook: &CheckedRunbook, problems: &mut Vec<Diagnostic>) {
     };
     walk(&mut check, &runbook.body);
     if let Some((span, hosts)) = check.dropped
-        && !check.has_done(
-            &[
-                RotationStep::Drop,
-                RotationStep::Install,
-                RotationStep::Restart,
-            ],
-            hosts,
-        )
+        && !check
+            .has_done(&[RotationStep::Drop, RotationStep::Install, RotationStep::Restart], hosts)
     {
         check.reporter.report(
             Diagnostic::new(
@@ -76,13 +70,11 @@ impl<'a> Visitor<'a> for CaRotationCheck<'a> {
     }
 
     fn visit_guards(&mut self, guards: &'a [GuardUse]) {
-        let served = guards
-            .iter()
-            .flat_map(|used| used.implied(GuardName::CertificatesServed, true));
+        let served =
+            guards.iter().flat_map(|used| used.implied(GuardName::CertificatesServed, true));
         for guard in served {
             let of = guard.arguments.get("members");
-            self.done
-                .extend(of.map(|m| (RotationStep::Verify, &m.value)));
+            self.done.extend(of.map(|m| (RotationStep::Verify, &m.value)));
         }
     }
 
@@ -136,14 +128,7 @@ impl<'a> CaRotationCheck<'a> {
     }
 
     fn check_switch(&mut self, on: &Expr, call: &Call) {
-        if self.has_done(
-            &[
-                RotationStep::Add,
-                RotationStep::Install,
-                RotationStep::Restart,
-            ],
-            on,
-        ) {
+        if self.has_done(&[RotationStep::Add, RotationStep::Install, RotationStep::Restart], on) {
             return;
         }
         self.reporter.report(
@@ -159,19 +144,10 @@ impl<'a> CaRotationCheck<'a> {
 
     fn check_drop(&mut self, step: &Step, call: &Call) {
         let on = &step.on.value;
-        let sequence = [
-            RotationStep::Switch,
-            RotationStep::Issue,
-            RotationStep::Install,
-        ];
+        let sequence = [RotationStep::Switch, RotationStep::Issue, RotationStep::Install];
         let reissued = self.has_done(&sequence, on);
-        let proven = is_required(
-            self.targets,
-            &step.requires,
-            GuardName::CertificatesServed,
-            "members",
-            on,
-        );
+        let proven =
+            is_required(self.targets, &step.requires, GuardName::CertificatesServed, "members", on);
         if !reissued || !proven {
             let help = if reissued {
                 format!(

@@ -61,13 +61,7 @@ pub fn check_for_site(
     loader: &dyn Loader,
 ) -> Result<(CheckedRunbook, Vec<Diagnostic>), Vec<Diagnostic>> {
     let sources = vec![source.clone()];
-    match into_result(run_checker(
-        source,
-        site,
-        loader,
-        None,
-        &mut Chain::default(),
-    ))? {
+    match into_result(run_checker(source, site, loader, None, &mut Chain::default()))? {
         (CheckedFile::Runbook(runbook), warnings) => Ok((*runbook, warnings)),
         (CheckedFile::Library(_), _) => {
             let library = Diagnostic::new(
@@ -88,13 +82,7 @@ pub fn check_file(
     source: SourceText,
     loader: &dyn Loader,
 ) -> Result<(CheckedFile, Vec<Diagnostic>), Vec<Diagnostic>> {
-    into_result(run_checker(
-        source,
-        Site::default(),
-        loader,
-        None,
-        &mut Chain::default(),
-    ))
+    into_result(run_checker(source, Site::default(), loader, None, &mut Chain::default()))
 }
 
 fn into_result(
@@ -108,14 +96,7 @@ fn into_result(
 
 /// Checks a file for an editor.
 pub fn analyze(source: SourceText, loader: &dyn Loader, cache: &mut StepCache) -> Analysis {
-    run_checker(
-        source,
-        Site::default(),
-        loader,
-        Some(cache),
-        &mut Chain::default(),
-    )
-    .1
+    run_checker(source, Site::default(), loader, Some(cache), &mut Chain::default()).1
 }
 
 /// The checked file is `None` if it has errors.
@@ -162,13 +143,7 @@ pub(super) fn run_checker(
         Some(runbook) => CheckedFile::Runbook(Box::new(checker.check_runbook(runbook))),
         None => CheckedFile::Library(checker.describe_library()),
     };
-    let Checker {
-        problems,
-        sources,
-        names,
-        stops,
-        ..
-    } = checker;
+    let Checker { problems, sources, names, stops, .. } = checker;
     let has_errors = problems.iter().any(|d| d.severity() == Severity::Error);
     let problems = crate::ansible::explain_habits(problems, &sources, loader);
     let analysis = Analysis {
@@ -253,10 +228,7 @@ impl<'a> Checker<'a> {
 
     /// Switches to another file and scope. Returns the previous ones for [`Self::leave_file`].
     pub(super) fn enter_file(&mut self, file: usize, scope: Scope) -> (usize, Scope) {
-        (
-            std::mem::replace(&mut self.current_file, file),
-            std::mem::replace(&mut self.scope, scope),
-        )
+        (std::mem::replace(&mut self.current_file, file), std::mem::replace(&mut self.scope, scope))
     }
 
     pub(super) fn leave_file(&mut self, (file, scope): (usize, Scope)) {
@@ -272,11 +244,7 @@ impl<'a> Checker<'a> {
         self.place_cleanups(&mut checked.body);
         self.add_hooks(&mut checked);
         for guard in std::mem::take(&mut self.procedure_requires) {
-            if !checked
-                .requires
-                .iter()
-                .any(|known| known.is_same_as(&guard))
-            {
+            if !checked.requires.iter().any(|known| known.is_same_as(&guard)) {
                 checked.requires.push(guard);
             }
         }

@@ -42,12 +42,9 @@ impl Checker<'_> {
             "version" => Type::Version,
             "sha256" => Type::Sha256,
             "secret" => Type::Secret,
-            "enum" if !arguments.is_empty() => Type::Enum(
-                arguments
-                    .iter()
-                    .map(|a| a.value.name.value.clone())
-                    .collect(),
-            ),
+            "enum" if !arguments.is_empty() => {
+                Type::Enum(arguments.iter().map(|a| a.value.name.value.clone()).collect())
+            }
             "list" if arguments.len() == 1 => {
                 let of = self.resolve_type(&arguments[0])?;
                 if matches!(of, Type::List(_) | Type::Map(_) | Type::Optional(_)) {
@@ -89,11 +86,7 @@ impl Checker<'_> {
                 "only `enum`, `host`, `list`, `map` and `revision` take arguments in parentheses",
             );
         }
-        Some(if type_ref.value.optional {
-            Type::Optional(Box::new(ty))
-        } else {
-            ty
-        })
+        Some(if type_ref.value.optional { Type::Optional(Box::new(ty)) } else { ty })
     }
 
     /// Hosts and files aren't among its values: they are resolved before any `lookup`.
@@ -121,10 +114,7 @@ impl Checker<'_> {
             && is_plain_name(&backup.value)
             && type_ref.value.optional
             && let name = &backup.value.name.value
-            && self
-                .scope
-                .peek(name)
-                .is_some_and(|found| found.ty == Some(Type::Backup))
+            && self.scope.peek(name).is_some_and(|found| found.ty == Some(Type::Backup))
         {
             self.record_use(name, backup.value.name.span);
             return Some(Type::RevisionOf(name.clone()));
@@ -137,13 +127,9 @@ impl Checker<'_> {
     fn report_unknown_type(&mut self, type_ref: &Node<TypeRef>, help: &str) -> Option<Type> {
         let shown = self.source_text(type_ref.span);
         self.report(
-            Diagnostic::new(
-                Code::UnknownType,
-                format!("`{shown}` is not a type"),
-                type_ref.span,
-            )
-            .label("unknown type")
-            .help(help),
+            Diagnostic::new(Code::UnknownType, format!("`{shown}` is not a type"), type_ref.span)
+                .label("unknown type")
+                .help(help),
         );
         None
     }
@@ -312,17 +298,10 @@ impl Checker<'_> {
             return Some(n);
         }
         let (message, label) = match value.value {
-            Expr::Int(1..) => (
-                format!("expected a count of at most {MAX_COUNT}"),
-                "too many",
-            ),
+            Expr::Int(1..) => (format!("expected a count of at most {MAX_COUNT}"), "too many"),
             _ => ("expected a count of at least 1".to_owned(), "not a count"),
         };
-        self.report(
-            Diagnostic::new(Code::BadCount, message, value.span)
-                .label(label)
-                .help(help),
-        );
+        self.report(Diagnostic::new(Code::BadCount, message, value.span).label(label).help(help));
         None
     }
 }

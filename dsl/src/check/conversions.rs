@@ -28,11 +28,7 @@ pub(super) fn convert(wanted: &Type, found: &Type, value: &Node<Expr>) -> Option
             (Conversion::Word, words.iter().cloned().map(text).collect())
         }
         host @ (Type::Host | Type::HostOf(_)) if is_text || is_hosts(found) => {
-            let conversion = if is_list {
-                Conversion::Hosts
-            } else {
-                Conversion::Host
-            };
+            let conversion = if is_list { Conversion::Hosts } else { Conversion::Host };
             (conversion, group_of(host, value).into_iter().collect())
         }
         _ => return None,

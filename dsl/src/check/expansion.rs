@@ -71,11 +71,7 @@ impl Checker<'_> {
             _ => Vec::new(),
         };
         node.value = match meaning {
-            Meaning::BuiltIn {
-                name,
-                hosts,
-                backup,
-            } => {
+            Meaning::BuiltIn { name, hosts, backup } => {
                 let first = hosts.map(|function| Node::new(internal_call(function, span), span));
                 let last = backup.map(|parameter| Node::new(Expr::Name(parameter), span));
                 built_in(name, first.into_iter().chain(arguments).chain(last))
@@ -96,17 +92,10 @@ impl Checker<'_> {
         if self.conditions.expanded_parts > MAX_TOTAL_PARTS {
             return Expr::Bool(false);
         }
-        let values = guard
-            .parameters
-            .iter()
-            .enumerate()
-            .filter_map(|(at, parameter)| {
-                let value = arguments
-                    .get(at)
-                    .cloned()
-                    .or_else(|| default_argument(parameter));
-                Some((parameter.name.value.clone(), value?))
-            });
+        let values = guard.parameters.iter().enumerate().filter_map(|(at, parameter)| {
+            let value = arguments.get(at).cloned().or_else(|| default_argument(parameter));
+            Some((parameter.name.value.clone(), value?))
+        });
         let bindings: Bindings = values.collect();
         let mut named = NamedGuard {
             name: guard.name.clone(),
@@ -181,29 +170,17 @@ fn item_expressions(item: &mut Item) -> Vec<&mut Node<Expr>> {
         Item::Confirm { prompt, .. } | Item::Irreversible { prompt, .. } => return vec![prompt],
         Item::Outage { reason, items, .. } => (vec![reason], items),
         Item::For { head, items } => (vec![&mut head.list], items),
-        Item::Block {
-            kind: BlockKind::Runbook(called),
-            items,
-            ..
-        } => {
+        Item::Block { kind: BlockKind::Runbook(called), items, .. } => {
             let done_when = called.done_when.iter_mut().flat_map(guard_expressions);
             (done_when.collect(), items)
         }
-        Item::Block {
-            kind: BlockKind::When(guards),
-            items,
-            ..
-        } => (
-            guards.iter_mut().flat_map(guard_expressions).collect(),
-            items,
-        ),
+        Item::Block { kind: BlockKind::When(guards), items, .. } => {
+            (guards.iter_mut().flat_map(guard_expressions).collect(), items)
+        }
         Item::Block { items, .. } => (Vec::new(), items),
-        Item::ProcedureCall {
-            arguments, items, ..
-        } => (
-            arguments.iter_mut().map(|(_, value)| value).collect(),
-            items,
-        ),
+        Item::ProcedureCall { arguments, items, .. } => {
+            (arguments.iter_mut().map(|(_, value)| value).collect(), items)
+        }
     };
     own.extend(items.iter_mut().flat_map(item_expressions));
     own
@@ -211,11 +188,7 @@ fn item_expressions(item: &mut Item) -> Vec<&mut Node<Expr>> {
 
 fn step_expressions(step: &mut Step) -> Vec<&mut Node<Expr>> {
     let mut all = vec![&mut step.title, &mut step.on];
-    let guards = step
-        .when
-        .iter_mut()
-        .chain(&mut step.requires)
-        .chain(&mut step.ensures);
+    let guards = step.when.iter_mut().chain(&mut step.requires).chain(&mut step.ensures);
     all.extend(guards.flat_map(guard_expressions));
     all.extend(step.calls.iter_mut().flat_map(call_expressions));
     all

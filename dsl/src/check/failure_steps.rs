@@ -27,8 +27,7 @@ impl Checker<'_> {
                     };
                 }
                 FailureLine::Step(step) => {
-                    self.problems
-                        .extend(step.block.lines.iter().filter_map(misplaced));
+                    self.problems.extend(step.block.lines.iter().filter_map(misplaced));
                     out.failure_steps.extend(self.check_step(step));
                 }
             }
@@ -42,10 +41,7 @@ fn misplaced(line: &Node<StepLine>) -> Option<Diagnostic> {
             if matches!(Verb::parse(&call.verb.value)?, Verb::Shell | Verb::Print) =>
         {
             call.undo.as_ref()?;
-            (
-                "a step in `on failure` is never undone",
-                "remove the `undo`",
-            )
+            ("a step in `on failure` is never undone", "remove the `undo`")
         }
         _ => (
             "a step in `on failure` can only have `shell` lines",

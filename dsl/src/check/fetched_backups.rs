@@ -11,18 +11,10 @@ use crate::span::Node;
 impl Checker<'_> {
     /// Only warns: the run works if the file exists already.
     pub(super) fn check_fetched_backups(&mut self, runbook: &CheckedRunbook) {
-        let steps = Item::steps(&runbook.body)
-            .into_iter()
-            .filter(|step| step.is_here());
-        let commands = steps
-            .flat_map(|step| &step.calls)
-            .filter(|call| call.verb == Verb::Shell);
+        let steps = Item::steps(&runbook.body).into_iter().filter(|step| step.is_here());
+        let commands = steps.flat_map(|step| &step.calls).filter(|call| call.verb == Verb::Shell);
         for created in commands.filter_map(|call| call.arguments.get("creates")) {
-            if runbook
-                .parameters
-                .iter()
-                .any(|parameter| is_backup_at(parameter, created))
-            {
+            if runbook.parameters.iter().any(|parameter| is_backup_at(parameter, created)) {
                 let message = "the plan reads this backup before any step can create it";
                 self.report_once(
                     Diagnostic::new(Code::FetchedBackup, message, created.span)

@@ -19,17 +19,13 @@ impl Checker<'_> {
         span: Span,
         in_outage: bool,
     ) -> Item {
-        let span = Span {
-            end: block.open.span.end,
-            ..span
-        };
+        let span = Span { end: block.open.span.end, ..span };
         let mut items = Vec::new();
         for line in &block.lines {
             match line {
-                Node {
-                    value: ast::Item::Step(_),
-                    ..
-                } => self.check_body_item(line, &mut items, in_outage),
+                Node { value: ast::Item::Step(_), .. } => {
+                    self.check_body_item(line, &mut items, in_outage)
+                }
                 _ => self.report(
                     Diagnostic::new(Code::Misplaced, "`finally` can only have steps", line.span)
                         .label("not a step")
@@ -60,11 +56,7 @@ impl Checker<'_> {
                 );
             }
         }
-        Item::Block {
-            kind: BlockKind::Cleanup,
-            items,
-            span,
-        }
+        Item::Block { kind: BlockKind::Cleanup, items, span }
     }
 
     /// Checks a step that may run in any state of the cluster, or not at all. No safety rule may
@@ -72,18 +64,11 @@ impl Checker<'_> {
     pub(super) fn check_side_step(&mut self, step: &Step, what: &str) {
         let calls = step.calls.iter().filter(|call| !is_side_work(call));
         let guards = step.requires.iter().chain(&step.ensures);
-        for span in calls
-            .map(|call| call.span)
-            .chain(guards.map(|guard| guard.span))
-        {
+        for span in calls.map(|call| call.span).chain(guards.map(|guard| guard.span)) {
             self.report(
-                Diagnostic::new(
-                    Code::Misplaced,
-                    format!("{what} can't have this line"),
-                    span,
-                )
-                .label("needs a step of its own")
-                .help(format!("such a step can have {}", describe_side_work())),
+                Diagnostic::new(Code::Misplaced, format!("{what} can't have this line"), span)
+                    .label("needs a step of its own")
+                    .help(format!("such a step can have {}", describe_side_work())),
             );
         }
     }
@@ -104,10 +89,7 @@ impl Checker<'_> {
     }
 
     fn protect(&mut self, mut items: Vec<Item>) -> Vec<Item> {
-        let first = items
-            .iter()
-            .enumerate()
-            .find_map(|(at, item)| Some((at, cleanup_span(item)?)));
+        let first = items.iter().enumerate().find_map(|(at, item)| Some((at, cleanup_span(item)?)));
         let Some((at, span)) = first else {
             return items;
         };
@@ -127,22 +109,14 @@ impl Checker<'_> {
         }
         items.extend(self.protect(rest));
         items.append(&mut cleanup);
-        vec![Item::Block {
-            kind: BlockKind::Protected { hook: None },
-            items,
-            span,
-        }]
+        vec![Item::Block { kind: BlockKind::Protected { hook: None }, items, span }]
     }
 }
 
 /// The head of an item that is a `finally`.
 pub(super) const fn cleanup_span(item: &Item) -> Option<Span> {
     match item {
-        Item::Block {
-            kind: BlockKind::Cleanup,
-            span,
-            ..
-        } => Some(*span),
+        Item::Block { kind: BlockKind::Cleanup, span, .. } => Some(*span),
         _ => None,
     }
 }
@@ -156,18 +130,10 @@ pub(super) fn is_side_work(call: &Call) -> bool {
 
 /// What [`is_side_work`] accepts, for a message.
 pub(super) fn describe_side_work() -> String {
-    let mut verbs: Vec<_> = crate::catalogue::VERBS
-        .iter()
-        .filter(|entry| entry.rules.is_side_work)
-        .collect();
+    let mut verbs: Vec<_> =
+        crate::catalogue::VERBS.iter().filter(|entry| entry.rules.is_side_work).collect();
     // `shell` is the usual one.
     verbs.sort_by_key(|entry| (entry.verb != Verb::Shell, entry.name));
-    let names: Vec<_> = verbs
-        .iter()
-        .map(|entry| format!("`{}`", entry.name))
-        .collect();
-    format!(
-        "{}, and `service` for a unit that isn't etcd",
-        names.join(", ")
-    )
+    let names: Vec<_> = verbs.iter().map(|entry| format!("`{}`", entry.name)).collect();
+    format!("{}, and `service` for a unit that isn't etcd", names.join(", "))
 }

@@ -145,13 +145,9 @@ impl Checker<'_> {
             && !self.is_written_as_hosts(hosts)
         {
             self.report(
-                Diagnostic::new(
-                    Code::WrongType,
-                    "expected hosts, found a condition",
-                    hosts.span,
-                )
-                .label("everything after `on` counts as its hosts")
-                .help("add parentheses: `(A on HOSTS) and B`"),
+                Diagnostic::new(Code::WrongType, "expected hosts, found a condition", hosts.span)
+                    .label("everything after `on` counts as its hosts")
+                    .help("add parentheses: `(A on HOSTS) and B`"),
             );
             return None;
         }
@@ -232,11 +228,7 @@ impl Checker<'_> {
         if let Some(program) = arguments.get("program") {
             self.check_shell_text(program, None);
         }
-        Meaning::BuiltIn {
-            name,
-            hosts,
-            backup,
-        }
+        Meaning::BuiltIn { name, hosts, backup }
     }
 
     fn omits_hosts(&self, name: GuardName, written: &[Node<Expr>]) -> bool {
@@ -264,10 +256,9 @@ impl Checker<'_> {
                 ty.is_none_or(|ty| is_hosts(ty) || is_hosts(ty.item()))
             }
             Expr::Call(name, arguments) => match Function::parse(&name.value) {
-                Some(Function::Lookup) => arguments
-                    .iter()
-                    .take(1)
-                    .all(|map| self.is_written_as_hosts(map)),
+                Some(Function::Lookup) => {
+                    arguments.iter().take(1).all(|map| self.is_written_as_hosts(map))
+                }
                 function => function.is_none_or(|function| is_hosts(&(function.entry().result)())),
             },
             Expr::List(items) => items.iter().all(|item| self.is_written_as_hosts(item)),
@@ -283,10 +274,7 @@ impl Checker<'_> {
     fn only_backup(&mut self, guard: &str, span: Span) -> Option<String> {
         let backups = self.scope.iter().filter(|(_, symbol)| {
             symbol.ty == Some(Type::Backup)
-                && matches!(
-                    symbol.kind,
-                    SymbolKind::Param | SymbolKind::ProcedureParameter
-                )
+                && matches!(symbol.kind, SymbolKind::Param | SymbolKind::ProcedureParameter)
         });
         let backups: Vec<&str> = backups.map(|(name, _)| name.as_str()).collect();
         let help = match backups.as_slice() {
@@ -347,12 +335,7 @@ impl Checker<'_> {
                     .help("remove the `override`, or use `require`"),
             );
         }
-        Some(GuardUse {
-            otherwise,
-            override_name,
-            warn_only: require.warn_only,
-            ..guard
-        })
+        Some(GuardUse { otherwise, override_name, warn_only: require.warn_only, ..guard })
     }
 
     pub(super) fn check_ensure(&mut self, ensure: &ast::Ensure) -> Option<GuardUse> {
@@ -363,11 +346,7 @@ impl Checker<'_> {
         if within.is_some() && guard.condition.value.is_fixed() {
             self.report_fixed_wait(&guard);
         }
-        Some(GuardUse {
-            otherwise,
-            within,
-            ..guard
-        })
+        Some(GuardUse { otherwise, within, ..guard })
     }
 
     fn report_fixed_wait(&mut self, guard: &GuardUse) {

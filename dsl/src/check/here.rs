@@ -69,10 +69,9 @@ fn may_be_here(hosts: &Node<Expr>, is_current: bool) -> bool {
     match &hosts.value {
         Expr::Call(name, _) if name.value == HERE => true,
         Expr::Call(name, _) if name.value == HOST => is_current,
-        Expr::Call(_, arguments) => arguments
-            .iter()
-            .take(1)
-            .any(|from| may_be_here(from, is_current)),
+        Expr::Call(_, arguments) => {
+            arguments.iter().take(1).any(|from| may_be_here(from, is_current))
+        }
         Expr::Binary(Op::Union, a, b) => may_be_here(a, is_current) || may_be_here(b, is_current),
         Expr::Binary(Op::Except | Op::Where, from, _) => may_be_here(from, is_current),
         _ => false,

@@ -30,10 +30,7 @@ struct Hook {
 impl<'a> Checker<'a> {
     pub(super) fn check_hook_hosts(&mut self, hosts: &Node<Expr>) {
         let outer = self.enter_file(self.current_file, Scope::default());
-        if let Some(ty) = self
-            .type_of(hosts, Evaluation::Once)
-            .filter(|ty| !is_hosts(ty))
-        {
+        if let Some(ty) = self.type_of(hosts, Evaluation::Once).filter(|ty| !is_hosts(ty)) {
             self.report_wrong_type(hosts.span, "hosts", &ty);
         }
         self.leave_file(outer);
@@ -43,11 +40,9 @@ impl<'a> Checker<'a> {
     pub(super) fn check_hook_items(&mut self, items: &[Item]) {
         for item in Item::flatten(items) {
             let span = match item {
-                Item::Step(step) => step
-                    .calls
-                    .iter()
-                    .find(|call| !is_side_work(call))
-                    .map(|call| call.span),
+                Item::Step(step) => {
+                    step.calls.iter().find(|call| !is_side_work(call)).map(|call| call.span)
+                }
                 Item::Outage { span, .. }
                 | Item::Irreversible { span, .. }
                 | Item::Confirm { span, .. } => Some(*span),
@@ -71,15 +66,12 @@ impl<'a> Checker<'a> {
         let steps = Item::steps(&runbook.body);
         let has_changes = steps.iter().flat_map(|step| &step.calls).any(changes_hosts);
         let is_single = self.site.has_single_member;
-        let has_outage = Item::flatten(&runbook.body)
-            .iter()
-            .any(|item| is_outage(item, is_single));
+        let has_outage = Item::flatten(&runbook.body).iter().any(|item| is_outage(item, is_single));
         let (program, mut around_run) = (self.program, Vec::new());
         for id in program.procedure_ids() {
-            let (Some((_, procedure)), Some(signature)) = (
-                program.procedure(id),
-                self.signatures.get(id).map(Rc::clone),
-            ) else {
+            let (Some((_, procedure)), Some(signature)) =
+                (program.procedure(id), self.signatures.get(id).map(Rc::clone))
+            else {
                 continue;
             };
             let span = procedure.name.span;
@@ -104,18 +96,11 @@ impl<'a> Checker<'a> {
         let program = self.program;
         for &file in &program.hook_files {
             if !program.files[file].incomplete
-                && !program
-                    .procedures_of(file)
-                    .any(|(id, _)| program.is_hook(id))
+                && !program.procedures_of(file).any(|(id, _)| program.is_hook(id))
             {
                 let first = program.procedures_of(file).next();
-                let span = first.map_or(
-                    Span {
-                        source: file,
-                        ..Span::default()
-                    },
-                    |(_, p)| p.name.span,
-                );
+                let span =
+                    first.map_or(Span { source: file, ..Span::default() }, |(_, p)| p.name.span);
                 self.report(
                     Diagnostic::new(
                         Code::UnusedImport,
@@ -143,9 +128,7 @@ impl<'a> Checker<'a> {
                 Node::new(Expr::Name(name), parameter.name.span),
             ));
         }
-        runbook
-            .hook_names
-            .extend(self.composition.names.difference(&known).cloned());
+        runbook.hook_names.extend(self.composition.names.difference(&known).cloned());
         let earlier = self.procedure_requires.len();
         let items = self.inline_procedure(signature, &arguments, span, false)?;
         let mut policies = Vec::new();
@@ -157,20 +140,14 @@ impl<'a> Checker<'a> {
             }
         }
         self.check_hook_items(&items);
-        let (cleanups, mut set_up): (Vec<_>, _) = items
-            .into_iter()
-            .partition(|item| cleanup_span(item).is_some());
+        let (cleanups, mut set_up): (Vec<_>, _) =
+            items.into_iter().partition(|item| cleanup_span(item).is_some());
         self.place_cleanups(&mut set_up);
         Some(Hook {
             name: signature.name.to_owned(),
             set_up,
             policies,
-            cleanup: cleanups
-                .iter()
-                .rev()
-                .flat_map(Item::children)
-                .cloned()
-                .collect(),
+            cleanup: cleanups.iter().rev().flat_map(Item::children).cloned().collect(),
             span,
         })
     }
@@ -182,12 +159,7 @@ impl<'a> Checker<'a> {
         parameter: &TypedParameter,
         runbook: &mut CheckedRunbook,
     ) -> Option<String> {
-        let TypedParameter {
-            name,
-            ty,
-            may_be_empty,
-            default,
-        } = parameter.clone();
+        let TypedParameter { name, ty, may_be_empty, default } = parameter.clone();
         let ty = ty?;
         if ty != Type::Target {
             let (doc, variable) = (format!("for the hook `{hook}`"), Some(name.value.clone()));
@@ -210,12 +182,7 @@ impl<'a> Checker<'a> {
         let hosts = default.unwrap_or(Node::new(Expr::Call(function, vec![group]), name.span));
         Some(self.adopt_target(
             hook,
-            Target {
-                name,
-                hosts,
-                counts: Vec::new(),
-                may_be_empty,
-            },
+            Target { name, hosts, counts: Vec::new(), may_be_empty },
             runbook,
         ))
     }
@@ -237,16 +204,11 @@ impl Hook {
                         step.requires.extend(self.policies.iter().cloned());
                     }
                 }
-                Item::Block {
-                    kind: BlockKind::SetUp | BlockKind::Cleanup,
-                    ..
-                } => {}
+                Item::Block { kind: BlockKind::SetUp | BlockKind::Cleanup, .. } => {}
                 // A called runbook completes its own outages.
-                Item::Block {
-                    kind: BlockKind::Runbook(_),
-                    items: called,
-                    ..
-                } => self.enforce(called, &mut false),
+                Item::Block { kind: BlockKind::Runbook(_), items: called, .. } => {
+                    self.enforce(called, &mut false)
+                }
                 other => {
                     if let Some(inner) = other.children_mut() {
                         self.enforce(inner, follows_outage);
@@ -259,11 +221,7 @@ impl Hook {
 
     fn surround(&self, mut work: Vec<Item>) -> Item {
         self.enforce(&mut work, &mut false);
-        let block = |kind, items| Item::Block {
-            kind,
-            items,
-            span: self.span,
-        };
+        let block = |kind, items| Item::Block { kind, items, span: self.span };
         let mut items = vec![block(BlockKind::SetUp, self.set_up.clone())];
         items.extend(work);
         items.push(block(BlockKind::Cleanup, self.cleanup.clone()));
@@ -288,10 +246,7 @@ fn is_outage(item: &Item, is_single: bool) -> bool {
         Item::Outage { .. } => true,
         Item::Step(step) if is_single => {
             step.requires.iter().any(GuardUse::spares_single_member)
-                && step
-                    .calls
-                    .iter()
-                    .any(|call| stops_voter(call) || call.verb == Verb::Defragment)
+                && step.calls.iter().any(|call| stops_voter(call) || call.verb == Verb::Defragment)
         }
         _ => false,
     }

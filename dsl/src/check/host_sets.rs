@@ -107,10 +107,9 @@ pub(super) fn step_requires(targets: &[Target], step: &Step, guard: GuardName) -
 pub(super) fn is_single_host(targets: &[Target], hosts: &Expr) -> bool {
     match hosts {
         Expr::Call(name, _) if Conversion::parse(&name.value) == Some(Conversion::Host) => true,
-        Expr::Call(name, _) => matches!(
-            name.value.as_str(),
-            "first" | "leader" | "best" | "furthest"
-        ),
+        Expr::Call(name, _) => {
+            matches!(name.value.as_str(), "first" | "leader" | "best" | "furthest")
+        }
         Expr::Name(name) => targets.iter().any(|t| {
             t.name.value == *name && (t.counts == [1] || is_single_host(targets, &t.hosts.value))
         }),

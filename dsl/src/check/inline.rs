@@ -109,12 +109,7 @@ impl<'a> Checker<'a> {
         } else {
             Vec::new()
         };
-        Some(Item::ProcedureCall {
-            procedure: signature.name.to_owned(),
-            arguments,
-            items,
-            span,
-        })
+        Some(Item::ProcedureCall { procedure: signature.name.to_owned(), arguments, items, span })
     }
 
     /// Returns the procedure's ID. Reports an error if there is no such procedure.
@@ -186,11 +181,7 @@ impl<'a> Checker<'a> {
         let names: Vec<&str> = wanted.iter().map(|p| p.name.value.as_str()).collect();
         let usage = format!("{callee}({})", names.join(", "));
         if let Some(extra) = given.get(wanted.len()) {
-            let noun = if wanted.len() == 1 {
-                "argument"
-            } else {
-                "arguments"
-            };
+            let noun = if wanted.len() == 1 { "argument" } else { "arguments" };
             self.report(
                 Diagnostic::new(
                     Code::ExtraArgument,
@@ -201,11 +192,7 @@ impl<'a> Checker<'a> {
                 .help(format!("write `{usage}`")),
             );
         }
-        if let Some(missing) = wanted
-            .iter()
-            .skip(given.len())
-            .find(|p| p.default.is_none())
-        {
+        if let Some(missing) = wanted.iter().skip(given.len()).find(|p| p.default.is_none()) {
             let name = &missing.name.value;
             self.report(
                 Diagnostic::new(
@@ -273,10 +260,7 @@ impl<'a> Checker<'a> {
             other => other,
         };
         if *inner.item() == Type::Secret && *ty.item() != Type::Secret {
-            self.report_secret(
-                value.span,
-                &format!("the argument `{}`", parameter.name.value),
-            );
+            self.report_secret(value.span, &format!("the argument `{}`", parameter.name.value));
             return None;
         }
         let fits = match (ty, inner) {
@@ -382,9 +366,7 @@ impl<'a> Checker<'a> {
         let found = std::mem::replace(&mut self.problems, reported);
         // Warnings were already reported when the procedure was checked on its own. Errors that
         // appear only now are caused by the call.
-        let errors = found
-            .into_iter()
-            .filter(|d| d.severity() == Severity::Error);
+        let errors = found.into_iter().filter(|d| d.severity() == Severity::Error);
         let outermost = self.inlining.depth == 0;
         for error in errors {
             // Show the innermost calls and the runbook's own; those in between don't help.

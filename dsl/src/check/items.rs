@@ -35,8 +35,7 @@ impl Checker<'_> {
             &line.value
             && in_body
         {
-            out.body
-                .push(Item::marker(BlockKind::Declaration, value.span));
+            out.body.push(Item::marker(BlockKind::Declaration, value.span));
         }
         match &line.value {
             ast::Item::About(_) | ast::Item::Edition(_) => {}
@@ -77,11 +76,7 @@ impl Checker<'_> {
     pub(super) fn check_header(&mut self, runbook: &ast::Runbook, out: &mut CheckedRunbook) {
         let lines = &runbook.block.lines;
         let spans = |wanted: fn(&ast::Item) -> bool| -> Vec<Span> {
-            lines
-                .iter()
-                .filter(|l| wanted(&l.value))
-                .map(|l| l.span)
-                .collect()
+            lines.iter().filter(|l| wanted(&l.value)).map(|l| l.span).collect()
         };
         let abouts = spans(|i| matches!(i, ast::Item::About(_)));
         let editions = spans(|i| matches!(i, ast::Item::Edition(_)));
@@ -182,9 +177,7 @@ impl Checker<'_> {
             );
             return;
         }
-        self.names
-            .types
-            .extend(ty.clone().map(|ty| (name.span, ty)));
+        self.names.types.extend(ty.clone().map(|ty| (name.span, ty)));
         self.scope.declare(name, kind, ty, may_be_empty);
     }
 
@@ -209,10 +202,7 @@ impl Checker<'_> {
             None => None,
         };
         self.declare(&param.name, SymbolKind::Param, ty.clone(), false);
-        if ty
-            .as_ref()
-            .is_some_and(|ty| matches!(ty.item(), Type::RevisionOf(_)))
-        {
+        if ty.as_ref().is_some_and(|ty| matches!(ty.item(), Type::RevisionOf(_))) {
             // It has its effect without being mentioned again.
             self.scope.get(&param.name.value);
         }
@@ -270,12 +260,8 @@ impl Checker<'_> {
         // Two runbooks only share a target if their guards mean the same.
         let mut hosts = target.hosts.clone();
         self.expand_guards(&mut hosts);
-        let checked = valid.then(|| Target {
-            name: target.name.clone(),
-            hosts,
-            counts,
-            may_be_empty,
-        });
+        let checked =
+            valid.then(|| Target { name: target.name.clone(), hosts, counts, may_be_empty });
         // A second declaration of a name is an error, and could refer to the first.
         let is_new = |new: &Target| self.scope.targets.iter().all(|t| t.name != new.name);
         if let Some(new) = &checked
@@ -293,13 +279,9 @@ impl Checker<'_> {
             && !matches!(ty, Type::Host | Type::HostOf(_))
         {
             self.report(
-                Diagnostic::new(
-                    Code::WrongType,
-                    "use `target` for hosts, not `let`",
-                    value.span,
-                )
-                .label("this is a target")
-                .help(format!("write `target {} = ...`", name.value)),
+                Diagnostic::new(Code::WrongType, "use `target` for hosts, not `let`", value.span)
+                    .label("this is a target")
+                    .help(format!("write `target {} = ...`", name.value)),
             );
         }
         self.declare(name, SymbolKind::Let, ty.clone(), false);
@@ -347,10 +329,7 @@ impl Checker<'_> {
                 out.push(Item::Outage {
                     reason: reason.clone(),
                     items,
-                    span: Span {
-                        end: reason.span.end,
-                        ..span
-                    },
+                    span: Span { end: reason.span.end, ..span },
                 });
             }
             ast::Item::For(name, list, leader_last, block) => {
@@ -400,27 +379,17 @@ impl Checker<'_> {
                 "`require`",
                 "move it above the first step; move it into a step, to check it before each host; or use `ensure`",
             ),
-            ast::Item::OnFailure(_) => (
-                "`on failure`",
-                "it applies to the whole runbook: move it to the end",
-            ),
-            _ => (
-                "this",
-                "move it to the top level of the runbook, above the first step",
-            ),
+            ast::Item::OnFailure(_) => {
+                ("`on failure`", "it applies to the whole runbook: move it to the end")
+            }
+            _ => ("this", "move it to the top level of the runbook, above the first step"),
         };
-        let first_line = self
-            .source_text(span)
-            .find('\n')
-            .map_or(span.end, |n| span.start + n);
+        let first_line = self.source_text(span).find('\n').map_or(span.end, |n| span.start + n);
         self.report(
             Diagnostic::new(
                 Code::Misplaced,
                 format!("{what} isn't allowed in {place}"),
-                Span {
-                    end: first_line,
-                    ..span
-                },
+                Span { end: first_line, ..span },
             )
             .label(format!("inside {place}"))
             .help(help),

@@ -19,19 +19,14 @@ pub(super) enum Fate {
 /// `archive` is a call of `step`.
 pub(super) fn fate(body: &[Item], targets: &[Target], step: &Step, archive: &Call) -> Fate {
     let calls = calls_in(body);
-    let Some(at) = calls
-        .iter()
-        .position(|(_, call)| std::ptr::eq(*call, archive))
-    else {
+    let Some(at) = calls.iter().position(|(_, call)| std::ptr::eq(*call, archive)) else {
         return Fate::Stay;
     };
     let concerns_them = |other: &Step, hosts: &Expr| {
         other.when.is_empty() && covers(targets, hosts, &step.on.value)
     };
 
-    let mut until_start = calls[at..]
-        .iter()
-        .take_while(|(_, call)| !starts_voter(call));
+    let mut until_start = calls[at..].iter().take_while(|(_, call)| !starts_voter(call));
     let is_removed = until_start.any(|(other, call)| {
         let hosts = call.arguments.get("of").unwrap_or(&other.on);
         call.verb == Verb::RemoveMember && concerns_them(other, &hosts.value)
@@ -46,11 +41,7 @@ pub(super) fn fate(body: &[Item], targets: &[Target], step: &Step, archive: &Cal
             && is_word(call, "enabled", "disabled")
             && concerns_them(other, &other.on.value)
     });
-    if is_disabled {
-        Fate::Leave
-    } else {
-        Fate::LeaveEnabled
-    }
+    if is_disabled { Fate::Leave } else { Fate::LeaveEnabled }
 }
 
 fn calls_in(items: &[Item]) -> Vec<(&Step, &Call)> {

@@ -128,9 +128,7 @@ impl Checker<'_> {
             let message = format!("`{}` expands to more than {MAX_PARTS} parts", name.value);
             let error = Diagnostic::new(Code::TooManyItems, message, name.span);
             self.report(
-                error
-                    .label("too large")
-                    .help("move what doesn't depend on the loop above it"),
+                error.label("too large").help("move what doesn't depend on the loop above it"),
             );
         }
     }

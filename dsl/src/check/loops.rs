@@ -44,13 +44,7 @@ impl Checker<'_> {
                     .help("remove `leader last`"),
             );
         }
-        out.push(Item::For {
-            head: Loop {
-                leader_last,
-                ..head
-            },
-            items,
-        });
+        out.push(Item::For { head: Loop { leader_last, ..head }, items });
     }
 
     /// Checks a loop around verbs.
@@ -60,27 +54,27 @@ impl Checker<'_> {
         span: Span,
     ) -> Vec<Call> {
         let mut calls = Vec::new();
-        let head = self.check_loop_with(
-            parts,
-            span,
-            &mut calls,
-            |checker, line, calls| match &line.value {
-                ast::StepLine::Let(..) => {}
-                ast::StepLine::Call(call) => calls.extend(checker.check_verb_call(call, line.span)),
-                ast::StepLine::For(name, list, block) => {
-                    calls.extend(checker.check_step_loop((name, list, block), line.span));
+        let head =
+            self.check_loop_with(parts, span, &mut calls, |checker, line, calls| {
+                match &line.value {
+                    ast::StepLine::Let(..) => {}
+                    ast::StepLine::Call(call) => {
+                        calls.extend(checker.check_verb_call(call, line.span))
+                    }
+                    ast::StepLine::For(name, list, block) => {
+                        calls.extend(checker.check_step_loop((name, list, block), line.span));
+                    }
+                    ast::StepLine::Require(_) | ast::StepLine::Ensure(_) => checker.report(
+                        Diagnostic::new(
+                            Code::Misplaced,
+                            "a loop in a step can only repeat verbs",
+                            line.span,
+                        )
+                        .label("a guard")
+                        .help("move the guard out of the loop, or put the loop around the step"),
+                    ),
                 }
-                ast::StepLine::Require(_) | ast::StepLine::Ensure(_) => checker.report(
-                    Diagnostic::new(
-                        Code::Misplaced,
-                        "a loop in a step can only repeat verbs",
-                        line.span,
-                    )
-                    .label("a guard")
-                    .help("move the guard out of the loop, or put the loop around the step"),
-                ),
-            },
-        );
+            });
         for call in &mut calls {
             call.repeated.splice(0..0, head.clone());
         }
@@ -94,10 +88,7 @@ impl Checker<'_> {
         out: &mut Vec<T::Checked>,
         check_line: impl FnMut(&mut Self, &Node<T>, &mut Vec<T::Checked>),
     ) -> Option<Loop> {
-        let head = Span {
-            end: list.span.end,
-            ..span
-        };
+        let head = Span { end: list.span.end, ..span };
         let depth = self.loop_names.len();
         if depth == MAX_DEPTH {
             self.report(
@@ -226,9 +217,8 @@ impl CheckedRunbook {
             // A guard about all hosts of the loop covers each one.
             if head.is_over_hosts && !matches!(head.list.value, Expr::List(_)) {
                 let hosts = head.list.clone();
-                let known = targets
-                    .iter()
-                    .position(|t| is_loop_host(&t.name.value) && t.hosts == hosts);
+                let known =
+                    targets.iter().position(|t| is_loop_host(&t.name.value) && t.hosts == hosts);
                 name = format!("{name}{RENAMED}{}", known.unwrap_or(targets.len()));
                 targets.push(Target {
                     name: Node::new(name.clone(), head.span),
@@ -249,22 +239,16 @@ impl CheckedRunbook {
             Ok::<_, std::convert::Infallible>(Some(vec![same; count]))
         };
         let Ok(body) = unroll(&self.body, &mut Unrolled::ForRules, &mut values);
-        Self {
-            targets,
-            body,
-            ..self.clone()
-        }
+        Self { targets, body, ..self.clone() }
     }
 
     /// How many loops are inside each other at most.
     pub(super) fn loop_depth(&self) -> usize {
-        let heads = Item::flatten(&self.body)
-            .into_iter()
-            .flat_map(|item| match item {
-                Item::For { head, .. } => vec![head],
-                Item::Step(step) => step.calls.iter().flat_map(|call| &call.repeated).collect(),
-                _ => Vec::new(),
-            });
+        let heads = Item::flatten(&self.body).into_iter().flat_map(|item| match item {
+            Item::For { head, .. } => vec![head],
+            Item::Step(step) => step.calls.iter().flat_map(|call| &call.repeated).collect(),
+            _ => Vec::new(),
+        });
         heads.map(|head| head.depth + 1).max().unwrap_or(0)
     }
 }
@@ -327,11 +311,7 @@ fn unroll<E>(
                 continue;
             }
             Item::Step(step) => step.calls = unroll_calls(&step.calls, values)?,
-            Item::Block {
-                kind: BlockKind::Runbook(called),
-                items,
-                ..
-            } => {
+            Item::Block { kind: BlockKind::Runbook(called), items, .. } => {
                 if let Unrolled::All(calls) = which {
                     calls.insert_values(called, items);
                 }

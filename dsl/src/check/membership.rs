@@ -69,9 +69,7 @@ impl<'a> Visitor<'a> for MembershipCheck<'a> {
 
     /// `save-snapshot` already verifies what it saves, but the author must also say so.
     fn visit_guards(&mut self, guards: &'a [GuardUse]) {
-        self.saved |= guards
-            .iter()
-            .any(|g| g.demands(GuardName::SnapshotVerified));
+        self.saved |= guards.iter().any(|g| g.demands(GuardName::SnapshotVerified));
     }
 
     fn visit_step(&mut self, step: &'a Step) {
@@ -188,17 +186,9 @@ impl<'a> MembershipCheck<'a> {
     }
 
     fn check_remove(&mut self, step: &'a Step, call: &'a Call) {
-        let leaving = call
-            .arguments
-            .get("of")
-            .map_or(&step.on.value, |of| &of.value);
-        let safe = is_required(
-            self.targets,
-            &step.requires,
-            GuardName::RemovalSafe,
-            "leaving",
-            leaving,
-        );
+        let leaving = call.arguments.get("of").map_or(&step.on.value, |of| &of.value);
+        let safe =
+            is_required(self.targets, &step.requires, GuardName::RemovalSafe, "leaving", leaving);
         if !safe && !self.in_outage {
             self.reporter.report_call(
                 Code::MembershipUnguarded,
@@ -296,14 +286,8 @@ impl<'a> MembershipCheck<'a> {
     }
 
     fn check_disarm(&mut self, step: &Step, call: &Call) {
-        let freed = self
-            .defragmented
-            .iter()
-            .any(|of| covers(self.targets, of, &step.on.value));
-        let has_room = step
-            .requires
-            .iter()
-            .any(|g| g.demands(GuardName::BelowQuota));
+        let freed = self.defragmented.iter().any(|of| covers(self.targets, of, &step.on.value));
+        let has_room = step.requires.iter().any(|g| g.demands(GuardName::BelowQuota));
         if !freed && !has_room {
             self.reporter.report_call(
                 Code::DisarmFirst,
@@ -347,10 +331,7 @@ impl<'a> MembershipCheck<'a> {
     /// If the unit stays enabled, the old process comes back at the next boot.
     fn check_removed_are_stopped(&mut self) {
         for (hosts, span) in std::mem::take(&mut self.removed) {
-            let stopped = self
-                .stopped
-                .iter()
-                .any(|on| covers_reachable(self.targets, on, hosts));
+            let stopped = self.stopped.iter().any(|on| covers_reachable(self.targets, on, hosts));
             if stopped || is_gone(self.targets, hosts) {
                 continue;
             }

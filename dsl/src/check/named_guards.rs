@@ -70,9 +70,8 @@ impl Checker<'_> {
         self.conditions.host_use = outer_use;
         self.host_values = outer_values;
         self.conditions.open.pop();
-        self.conditions.definitions[id] = checked
-            .clone()
-            .map_or(Definition::Invalid, Definition::Valid);
+        self.conditions.definitions[id] =
+            checked.clone().map_or(Definition::Invalid, Definition::Valid);
         checked
     }
 
@@ -121,10 +120,9 @@ impl Checker<'_> {
         evaluation: Evaluation,
     ) -> Option<Meaning> {
         self.conditions.used.insert((self.current_file, id));
-        self.names.uses.push(super::NameUse {
-            span: word,
-            declaration: self.program.guard(id)?.1.name.span,
-        });
+        self.names
+            .uses
+            .push(super::NameUse { span: word, declaration: self.program.guard(id)?.1.name.span });
         let guard = self.usable_definition(id, word);
         // The safety rules would miss the built-in guards in it.
         self.inlining.incomplete |= guard.is_none();
@@ -200,10 +198,8 @@ impl Checker<'_> {
 
         // The argument is evaluated where the guard uses it, so it would be about those hosts.
         let name = Expr::Name(parameter.name.value.clone());
-        let mut for_other_hosts = guard
-            .condition
-            .parts()
-            .filter_map(|part| part.value.as_binding());
+        let mut for_other_hosts =
+            guard.condition.parts().filter_map(|part| part.value.as_binding());
         if !host_values.is_empty()
             && let Some((condition, _)) = for_other_hosts
                 .find(|(condition, _)| condition.parts().any(|part| part.value == name))

@@ -56,10 +56,7 @@ impl Checker<'_> {
 
     fn resolve_output(&mut self, value: &mut Node<Expr>) {
         if let Expr::Name(name) = &value.value
-            && let Some(symbol) = self
-                .scope
-                .get(name)
-                .filter(|s| s.kind == SymbolKind::Output)
+            && let Some(symbol) = self.scope.get(name).filter(|s| s.kind == SymbolKind::Output)
         {
             let unique = unique_name(name, symbol.span);
             self.record_use(name, value.span);
@@ -70,11 +67,7 @@ impl Checker<'_> {
     /// Declares what a step gives, for the steps below it.
     pub(super) fn declare_outputs(&mut self, step: &mut Step) {
         for call in &mut step.calls {
-            let in_undo = call
-                .undo
-                .iter()
-                .flatten()
-                .filter_map(|c| c.arguments.get("gives"));
+            let in_undo = call.undo.iter().flatten().filter_map(|c| c.arguments.get("gives"));
             for name in in_undo {
                 self.report_bad_gives(
                     name.span,
@@ -96,9 +89,8 @@ impl Checker<'_> {
                     .help("write `gives NAME as secret`"),
                 );
             }
-            let may_be_skipped = ["creates", "check", "if"]
-                .iter()
-                .any(|a| call.arguments.contains_key(a));
+            let may_be_skipped =
+                ["creates", "check", "if"].iter().any(|a| call.arguments.contains_key(a));
             let Some(Node { value, span }) = call.arguments.get_mut("gives") else {
                 continue;
             };
@@ -124,20 +116,13 @@ impl Checker<'_> {
                 );
             }
             *value = unique_name(&name, *span);
-            self.declare(
-                &Node::new(name, *span),
-                SymbolKind::Output,
-                Some(Type::Text),
-                false,
-            );
+            self.declare(&Node::new(name, *span), SymbolKind::Output, Some(Type::Text), false);
         }
     }
 
     fn report_bad_gives(&mut self, span: Span, message: &str, help: &str) {
         self.report(
-            Diagnostic::new(Code::Misplaced, message, span)
-                .label("after `gives`")
-                .help(help),
+            Diagnostic::new(Code::Misplaced, message, span).label("after `gives`").help(help),
         );
     }
 
@@ -169,11 +154,7 @@ pub(super) fn names_given_by(step: &ast::Step) -> Vec<Node<String>> {
         let ast::StepLine::Call(call) = &line.value else {
             return None;
         };
-        let name = call
-            .arguments
-            .iter()
-            .skip_while(|a| !is_word(a, "gives"))
-            .nth(1)?;
+        let name = call.arguments.iter().skip_while(|a| !is_word(a, "gives")).nth(1)?;
         match &name.value {
             Expr::Name(word) => Some(Node::new(word.clone(), name.span)),
             _ => None,

@@ -33,9 +33,7 @@ impl Checker<'_> {
             ..call.clone()
         };
         let mut checked = self.check_verb_call(&shell, span)?;
-        checked
-            .arguments
-            .insert(MESSAGE, Node::new(Expr::Bool(true), span));
+        checked.arguments.insert(MESSAGE, Node::new(Expr::Bool(true), span));
         Some(checked)
     }
 }

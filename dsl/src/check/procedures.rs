@@ -130,18 +130,10 @@ impl<'a> Checker<'a> {
         let outer = self.enter_file(file, Scope::default());
         let mut parameters = Vec::new();
         for parameter in written {
-            let ProcedureParameter {
-                name,
-                ty: type_ref,
-                default,
-            } = &parameter.value;
+            let ProcedureParameter { name, ty: type_ref, default } = &parameter.value;
             let hosts =
                 type_ref.value.name.value == "target" && type_ref.value.arguments.is_empty();
-            let ty = if hosts {
-                Some(Type::Target)
-            } else {
-                self.resolve_type(type_ref)
-            };
+            let ty = if hosts { Some(Type::Target) } else { self.resolve_type(type_ref) };
             let may_be_empty = hosts && type_ref.value.optional;
             self.declare(name, symbol_kind(ty.as_ref()), ty.clone(), may_be_empty);
             match (&ty, default) {
@@ -188,10 +180,8 @@ impl<'a> Checker<'a> {
             return;
         };
         let before = self.problems.len();
-        let outer = self.enter_file(
-            signature.file,
-            Scope::of_parameters(&signature.parameters, None),
-        );
+        let outer =
+            self.enter_file(signature.file, Scope::of_parameters(&signature.parameters, None));
         let (_, items) = self.check_procedure_lines(signature.block, false);
         if self.program.is_hook(id) {
             self.check_hook_items(&items);
@@ -218,9 +208,7 @@ impl<'a> Checker<'a> {
                     span,
                 )
                 .label("never used")
-                .help(format!(
-                    "use it or remove it: whoever {usage} expects an effect"
-                )),
+                .help(format!("use it or remove it: whoever {usage} expects an effect")),
             );
         }
     }
@@ -265,18 +253,12 @@ impl<'a> Checker<'a> {
             ast::Item::Let(..) => "make it a parameter, or write the value where it is used",
             _ => "it applies to the whole runbook: move it there",
         };
-        let first_line = self
-            .source_text(span)
-            .find('\n')
-            .map_or(span.end, |n| span.start + n);
+        let first_line = self.source_text(span).find('\n').map_or(span.end, |n| span.start + n);
         self.report(
             Diagnostic::new(
                 Code::Misplaced,
                 "this isn't allowed in a procedure",
-                Span {
-                    end: first_line,
-                    ..span
-                },
+                Span { end: first_line, ..span },
             )
             .label("inside a procedure")
             .help(help),
@@ -298,11 +280,8 @@ impl<'a> Checker<'a> {
             calls_by_procedure.push(calls);
         }
         for cycle in find_cycles(&edges) {
-            let names: Vec<String> = cycle
-                .nodes
-                .iter()
-                .map(|id| self.procedure_name(*id))
-                .collect();
+            let names: Vec<String> =
+                cycle.nodes.iter().map(|id| self.procedure_name(*id)).collect();
             let call = calls_by_procedure[cycle.from].get(cycle.edge);
             let (Some(first), Some((_, span))) = (names.first(), call) else {
                 continue;
@@ -324,10 +303,7 @@ impl<'a> Checker<'a> {
     }
 
     fn procedure_name(&self, id: usize) -> String {
-        self.signatures
-            .get(id)
-            .map(|s| s.name.to_owned())
-            .unwrap_or_default()
+        self.signatures.get(id).map(|s| s.name.to_owned()).unwrap_or_default()
     }
 }
 

@@ -70,8 +70,7 @@ impl Program {
     }
 
     pub fn is_hook(&self, id: usize) -> bool {
-        self.procedure(id)
-            .is_some_and(|(_, procedure)| procedure.around.is_some())
+        self.procedure(id).is_some_and(|(_, procedure)| procedure.around.is_some())
     }
 
     /// IDs of all procedures.
@@ -132,15 +131,8 @@ pub(super) fn load(
     program_loader.parse_rest();
     for source in hooks {
         // The runbook may have imported the file already, by another path.
-        if program_loader
-            .sources
-            .iter()
-            .all(|known| known.text != source.text)
-        {
-            program_loader
-                .program
-                .hook_files
-                .push(program_loader.sources.len());
+        if program_loader.sources.iter().all(|known| known.text != source.text) {
+            program_loader.program.hook_files.push(program_loader.sources.len());
             program_loader.sources.push(source.clone());
             program_loader.parse_rest();
         }
@@ -148,12 +140,7 @@ pub(super) fn load(
     program_loader.reject_import_cycles();
     program_loader.mark_incomplete();
     program_loader.resolve_names();
-    let ProgramLoader {
-        program,
-        sources,
-        problems,
-        ..
-    } = program_loader;
+    let ProgramLoader { program, sources, problems, .. } = program_loader;
     (program, sources, problems)
 }
 
@@ -177,10 +164,7 @@ impl ProgramLoader<'_> {
             _ => &[],
         });
         let load = |run: &crate::ast::Run| {
-            Some(Import {
-                span: run.path.span,
-                file: self.import("run", &run.path, from)?,
-            })
+            Some(Import { span: run.path.span, file: self.import("run", &run.path, from)? })
         };
         let runs = items.flat_map(super::run_in_loop::runs_in);
         runs.filter_map(load).collect()
@@ -213,10 +197,7 @@ impl ProgramLoader<'_> {
                         .with_label(first.span, "first time")
                         .help("keep one of them"),
                 ),
-                None => file.imports.push(Import {
-                    span,
-                    file: imported,
-                }),
+                None => file.imports.push(Import { span, file: imported }),
             }
         }
         file.runs = self.load_runs(&file.lines, index);
@@ -379,11 +360,9 @@ pub(super) fn read_file(
             "no such file",
             "write the path relative to the directory of the importing file",
         ),
-        LoaderError::TooLarge { .. } => (
-            Code::TooLarge,
-            "too large",
-            "a runbook and its imports can have 4 MiB together",
-        ),
+        LoaderError::TooLarge { .. } => {
+            (Code::TooLarge, "too large", "a runbook and its imports can have 4 MiB together")
+        }
         LoaderError::Unreadable { .. } => (
             Code::ImportMissing,
             "can't be read",
@@ -399,11 +378,7 @@ pub(super) fn read_file(
 /// The rest of a cycle, for an error message: ``, through `a`, `b` ``.
 pub(super) fn cycle_path<'a>(names: impl Iterator<Item = &'a String>) -> String {
     let names: Vec<String> = names.map(|n| format!("`{n}`")).collect();
-    if names.is_empty() {
-        String::new()
-    } else {
-        format!(", through {}", names.join(", "))
-    }
+    if names.is_empty() { String::new() } else { format!(", through {}", names.join(", ")) }
 }
 
 /// Label and help for a path that can't be imported.

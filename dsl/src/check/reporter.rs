@@ -25,10 +25,7 @@ pub(super) struct ViolationReporter<'a> {
 
 impl<'a> ViolationReporter<'a> {
     pub(super) fn new(problems: &'a mut Vec<Diagnostic>) -> Self {
-        Self {
-            problems,
-            calls: Vec::new(),
-        }
+        Self { problems, calls: Vec::new() }
     }
 
     /// Enters a procedure call.
@@ -83,11 +80,7 @@ impl<'a> ViolationReporter<'a> {
         label: &str,
         help: String,
     ) {
-        self.report(
-            Diagnostic::new(code, message, call.span)
-                .label(label)
-                .help(help),
-        );
+        self.report(Diagnostic::new(code, message, call.span).label(label).help(help));
     }
 
     /// The name of a target for help texts. In a procedure, that is its parameter.

@@ -94,10 +94,9 @@ impl Checker<'_> {
         }
         let runbook = program.runbook(file)?;
         self.composition.count += 1;
-        self.names.uses.push(super::NameUse {
-            span: line.path.span,
-            declaration: runbook.name.span,
-        });
+        self.names
+            .uses
+            .push(super::NameUse { span: line.path.span, declaration: runbook.name.span });
         self.check_argument_names(line, &runbook.name.value, &parameter_names(runbook));
 
         let mut scope = Scope::new(runbook);
@@ -116,27 +115,21 @@ impl Checker<'_> {
             loop_values: Vec::new(),
         };
         let mut inner = self.check_run_lines(&mut call, root);
-        let RunCall {
-            names, loop_values, ..
-        } = call;
+        let RunCall { names, loop_values, .. } = call;
         self.composition.outer_loops = outer_loops;
         self.inherit_on_failure(runbook, &mut inner);
         self.substitute(|names| {
             names.guards(&mut inner.requires);
             names.guards(&mut inner.done_when);
             names.items(&mut inner.body);
-            inner
-                .failure_steps
-                .iter_mut()
-                .for_each(|step| names.step(step));
+            inner.failure_steps.iter_mut().for_each(|step| names.step(step));
         });
         self.leave_file(outer);
         self.check_failure_steps_of_call(&inner.failure_steps, line.path.span);
 
         let first_require = root.requires.len();
         root.requires.append(&mut inner.requires);
-        root.requires
-            .extend(self.procedure_requires.drain(of_callers..));
+        root.requires.extend(self.procedure_requires.drain(of_callers..));
         root.failure_steps.append(&mut inner.failure_steps);
         self.composition.policies = outer_policies;
         self.composition.policies.push(inner.on_failure);
@@ -151,11 +144,7 @@ impl Checker<'_> {
             loop_values,
             expanded,
         });
-        Some(Item::Block {
-            kind,
-            items: inner.body,
-            span,
-        })
+        Some(Item::Block { kind, items: inner.body, span })
     }
 
     /// Why a file can't be run from here.
@@ -178,10 +167,7 @@ impl Checker<'_> {
                 .help("split the work into several runs"),
             );
         }
-        let lines = self
-            .program
-            .runbook(file)
-            .map(|runbook| &runbook.block.lines);
+        let lines = self.program.runbook(file).map(|runbook| &runbook.block.lines);
         let mut lines = lines.into_iter().flatten();
         if let Some(then) = lines.find(|line| matches!(line.value, ast::Item::Then(_))) {
             let message = format!("`{name}` takes several runs, so it can't be part of this one");
@@ -200,13 +186,8 @@ impl Checker<'_> {
     /// `known` are the parameters of `runbook`.
     pub(super) fn check_argument_names(&mut self, line: &ast::Run, runbook: &str, known: &[&str]) {
         for (at, (name, _)) in line.arguments.iter().enumerate() {
-            let same = line.arguments[..=at]
-                .iter()
-                .filter(|(other, _)| other == name);
-            self.check_single(
-                &format!("`{}`", name.value),
-                same.map(|(name, _)| name.span),
-            );
+            let same = line.arguments[..=at].iter().filter(|(other, _)| other == name);
+            self.check_single(&format!("`{}`", name.value), same.map(|(name, _)| name.span));
             if !known.contains(&name.value.as_str()) {
                 let message = format!("`{runbook}` has no parameter `{}`", name.value);
                 let help = match known.is_empty() {
@@ -267,18 +248,11 @@ impl Checker<'_> {
         {
             parameter.ty = Type::Optional(Box::new(Type::RevisionOf(adopted.clone())));
         }
-        let argument = call
-            .line
-            .arguments
-            .iter()
-            .find(|(name, _)| *name == parameter.name);
+        let argument = call.line.arguments.iter().find(|(name, _)| *name == parameter.name);
         let Some((label, value)) = argument else {
             return Some(Expr::Name(self.adopt_parameter(owner, parameter, root)));
         };
-        self.names.uses.push(super::NameUse {
-            span: label.span,
-            declaration: parameter.name.span,
-        });
+        self.names.uses.push(super::NameUse { span: label.span, declaration: parameter.name.span });
         if is_constant(value, &parameter.ty, call.caller) {
             self.check_constant(&parameter.ty, value);
             (parameter.default, parameter.variable) = (Some(value.clone()), None);
@@ -312,12 +286,7 @@ impl Checker<'_> {
             Passed::Value if matches!(value.value, Expr::Name(_)) => return Some(value.value),
             Passed::Value => {}
         }
-        let binding = Let {
-            name: parameter.name,
-            value,
-            ty: parameter.ty,
-            per_host: false,
-        };
+        let binding = Let { name: parameter.name, value, ty: parameter.ty, per_host: false };
         Some(Expr::Name(self.adopt_let(binding, call, root)))
     }
 
@@ -411,11 +380,7 @@ impl Checker<'_> {
         let long = format!("{}_{}", owner.replace('-', "_"), name.value);
         let mut count = 1;
         while !self.composition.names.insert(name.value.clone()) {
-            name.value = if count == 1 {
-                long.clone()
-            } else {
-                format!("{long}_{count}")
-            };
+            name.value = if count == 1 { long.clone() } else { format!("{long}_{count}") };
             count += 1;
         }
         name.value.clone()

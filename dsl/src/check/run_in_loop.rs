@@ -47,13 +47,7 @@ impl Checker<'_> {
                 let check_line = |checker: &mut Self, line: &_, items: &mut _| {
                     checker.check_line_in_loop(line, items, root);
                 };
-                self.check_loop(
-                    (name, list, block),
-                    *leader_last,
-                    line.span,
-                    out,
-                    check_line,
-                );
+                self.check_loop((name, list, block), *leader_last, line.span, out, check_line);
             }
             _ => self.check_body_item(line, out, false),
         }
@@ -183,15 +177,11 @@ impl<'r> CallsInLoops<'r> {
             let mut value = expanded.clone();
             Substitution::of_loop(&self.values).expr(&mut value);
             let target = runbook.targets.iter().find(|t| t.name.value == *name);
-            self.targets.extend(target.map(|target| Target {
-                hosts: value.clone(),
-                ..target.clone()
-            }));
+            self.targets
+                .extend(target.map(|target| Target { hosts: value.clone(), ..target.clone() }));
             let binding = runbook.lets.iter().find(|l| l.name.value == *name);
-            self.lets.extend(binding.map(|binding| Let {
-                value: value.clone(),
-                ..binding.clone()
-            }));
+            self.lets
+                .extend(binding.map(|binding| Let { value: value.clone(), ..binding.clone() }));
             self.values.insert(name.clone(), value);
         }
 
@@ -217,15 +207,10 @@ impl<'r> CallsInLoops<'r> {
 impl CheckedRunbook {
     /// The [`Self::requires`] that belong to no called runbook, with their indexes.
     pub fn own_requires(&self) -> impl Iterator<Item = (usize, &GuardUse)> {
-        let ranges = Item::flatten(&self.body)
-            .into_iter()
-            .filter_map(|item| match item {
-                Item::Block {
-                    kind: BlockKind::Runbook(called),
-                    ..
-                } => Some(called.requires.clone()),
-                _ => None,
-            });
+        let ranges = Item::flatten(&self.body).into_iter().filter_map(|item| match item {
+            Item::Block { kind: BlockKind::Runbook(called), .. } => Some(called.requires.clone()),
+            _ => None,
+        });
         let of_calls: BTreeSet<usize> = ranges.flatten().collect();
         let all = self.requires.iter().enumerate();
         all.filter(move |(index, _)| !of_calls.contains(index))

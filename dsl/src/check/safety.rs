@@ -35,12 +35,7 @@ pub(super) fn check(runbook: &CheckedRunbook, problems: &mut Vec<Diagnostic>) ->
     check.visit_guards(&runbook.requires);
     walk(&mut check, &runbook.body);
     if check.irreversible.is_none() && runbook.on_failure == OnFailure::RollbackBeforeIrreversible {
-        let end = runbook
-            .body
-            .iter()
-            .map(item_span)
-            .next_back()
-            .unwrap_or_default();
+        let end = runbook.body.iter().map(item_span).next_back().unwrap_or_default();
         check.reporter.report(
             Diagnostic::new(
                 Code::NothingIrreversible,
@@ -114,9 +109,7 @@ impl<'a> Visitor<'a> for SafetyCheck<'a> {
         for guard in guards {
             let verified = guard.implied(GuardName::SnapshotVerified, true);
             let paths = verified.filter_map(|verified| verified.arguments.get("path"));
-            self.snapshots
-                .verified
-                .extend(paths.map(|path| &path.value));
+            self.snapshots.verified.extend(paths.map(|path| &path.value));
             self.snapshots.fits |= guard.demands(GuardName::SnapshotFits);
         }
     }
@@ -182,20 +175,16 @@ impl<'a> SafetyCheck<'a> {
                     if let (Some(source), Some(dest)) =
                         (call.arguments.get("source"), call.arguments.get("dest"))
                     {
-                        self.snapshots.uploads.push(Upload {
-                            source: &source.value,
-                            dest: &dest.value,
-                        });
+                        self.snapshots
+                            .uploads
+                            .push(Upload { source: &source.value, dest: &dest.value });
                     }
                 }
                 Verb::TrialRestore => {
                     let path = call.arguments.get("path");
-                    self.snapshots
-                        .trial_restores
-                        .extend(path.map(|path| TrialRestore {
-                            path: &path.value,
-                            hosts: &step.on.value,
-                        }));
+                    self.snapshots.trial_restores.extend(
+                        path.map(|path| TrialRestore { path: &path.value, hosts: &step.on.value }),
+                    );
                 }
                 Verb::Configure => self.check_configure(step, call),
                 Verb::RemoveMember if step.when.is_empty() => {
@@ -207,10 +196,9 @@ impl<'a> SafetyCheck<'a> {
             if starts_voter(call) || matches!(call.verb, Verb::Reboot | Verb::Move) {
                 self.check_start(call);
             }
-            if let (Some(point), Some(undo)) = (
-                self.irreversible,
-                call.undo.as_ref().and_then(|u| u.first()),
-            ) && !step.undo_on_failure
+            if let (Some(point), Some(undo)) =
+                (self.irreversible, call.undo.as_ref().and_then(|u| u.first()))
+                && !step.undo_on_failure
             {
                 self.reporter.report(
                     Diagnostic::new(
@@ -274,10 +262,7 @@ impl<'a> SafetyCheck<'a> {
     }
 
     fn record_stop(&mut self, step: &Step, call: &Call) {
-        let last = step
-            .calls
-            .iter()
-            .rfind(|call| stops_voter(call) || starts_voter(call));
+        let last = step.calls.iter().rfind(|call| stops_voter(call) || starts_voter(call));
         self.stops.push(MemberStop {
             step: step.span,
             line: self.reporter.outermost_call().unwrap_or(step.span),
@@ -407,19 +392,14 @@ impl<'a> SafetyCheck<'a> {
     }
 
     fn check_configure(&mut self, step: &Step, call: &Call) {
-        let new = call
-            .arguments
-            .get("state")
-            .is_some_and(|s| s.value == Expr::Name("new".to_owned()));
+        let new =
+            call.arguments.get("state").is_some_and(|s| s.value == Expr::Name("new".to_owned()));
         let safe = step_requires(self.targets, step, GuardName::ClusterAbsent)
             || step
                 .when
                 .iter()
                 .any(|w| w.implied(GuardName::ClusterFormed, false).next().is_some())
-            || step
-                .when
-                .iter()
-                .any(|w| w.demands(GuardName::ClusterAbsent));
+            || step.when.iter().any(|w| w.demands(GuardName::ClusterAbsent));
         if new && !safe {
             let on = self.reporter.target_name(&step.on.value);
             self.reporter.report_call(
@@ -462,25 +442,18 @@ pub(super) fn starts_voter(call: &Call) -> bool {
 }
 
 pub(super) fn is_member_service(call: &Call) -> bool {
-    call.arguments
-        .get("name")
-        .is_some_and(|n| is_etcd(&n.value))
+    call.arguments.get("name").is_some_and(|n| is_etcd(&n.value))
 }
 
 pub(super) fn is_word(call: &Call, argument: &str, word: &str) -> bool {
-    call.arguments
-        .get(argument)
-        .is_some_and(|a| a.value == Expr::Name(word.to_owned()))
+    call.arguments.get(argument).is_some_and(|a| a.value == Expr::Name(word.to_owned()))
 }
 
 fn item_span(item: &Item) -> Span {
     match item {
         Item::Step(step) => step.span,
         Item::Outage { span, .. }
-        | Item::For {
-            head: Loop { span, .. },
-            ..
-        }
+        | Item::For { head: Loop { span, .. }, .. }
         | Item::Confirm { span, .. }
         | Item::Block { span, .. }
         | Item::Irreversible { span, .. }

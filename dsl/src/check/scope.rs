@@ -11,23 +11,15 @@ use crate::expr::Expr;
 use crate::span::{Node, Span};
 
 /// Built-in names that can't be redeclared.
-pub(super) const RESERVED: &[&str] = &[
-    "run",
-    "cluster",
-    "host",
-    "member",
-    "initial_cluster",
-    "token",
-    "state",
-];
+pub(super) const RESERVED: &[&str] =
+    &["run", "cluster", "host", "member", "initial_cluster", "token", "state"];
 
 /// Those of them that aren't only for the member's environment file.
 pub const BUILTIN_NAMES: &[&str] = RESERVED.split_at(4).0;
 
 /// Words that have a meaning of their own in expressions.
-pub(super) const OPERATORS: &[&str] = &[
-    "and", "or", "not", "union", "except", "true", "false", "undo",
-];
+pub(super) const OPERATORS: &[&str] =
+    &["and", "or", "not", "union", "except", "true", "false", "undo"];
 
 /// Whether a word is a valid name that means nothing else in the language.
 pub fn is_ordinary_name(word: &str) -> bool {
@@ -89,10 +81,7 @@ impl Scope {
                 Item::Let(name, _) => name,
                 _ => continue,
             };
-            scope
-                .declared
-                .entry(name.value.clone())
-                .or_insert(name.span);
+            scope.declared.entry(name.value.clone()).or_insert(name.span);
         }
         for name in super::outputs::names_given_in(&runbook.block) {
             scope.expect_output(name.clone());
@@ -125,8 +114,7 @@ impl Scope {
 
     /// Whether the plan knows a name's value under another name, or under none.
     pub fn is_renamed(&self, name: &str) -> bool {
-        self.argument(name)
-            .is_some_and(|value| value.value != Expr::Name(name.to_owned()))
+        self.argument(name).is_some_and(|value| value.value != Expr::Name(name.to_owned()))
     }
 
     /// All names that the runbook declares, including those further down.
@@ -141,8 +129,7 @@ impl Scope {
 
     /// Whether a name can have a value of its own on each host.
     pub fn is_variable(&self, name: &str) -> bool {
-        self.peek(name)
-            .is_some_and(|symbol| symbol.kind != SymbolKind::Target)
+        self.peek(name).is_some_and(|symbol| symbol.kind != SymbolKind::Target)
     }
 
     pub fn declare(
@@ -170,10 +157,8 @@ impl Scope {
     pub fn end_outputs_after(&mut self, start: usize) {
         let is_inside =
             |symbol: &Symbol| symbol.kind == SymbolKind::Output && symbol.span.start > start;
-        self.declared
-            .retain(|name, _| !self.symbols.get(name).is_some_and(is_inside));
-        self.given
-            .retain(|name, _| !self.symbols.get(name).is_some_and(is_inside));
+        self.declared.retain(|name, _| !self.symbols.get(name).is_some_and(is_inside));
+        self.given.retain(|name, _| !self.symbols.get(name).is_some_and(is_inside));
         self.symbols.retain(|_, symbol| !is_inside(symbol));
     }
 

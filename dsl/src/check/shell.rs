@@ -100,13 +100,8 @@ impl Checker<'_> {
         let mut checked = Vec::new();
         for (at, (name, value)) in call.variables.iter().enumerate() {
             self.check_variable_value(value);
-            let same = call.variables[..=at]
-                .iter()
-                .filter(|(other, _)| other == name);
-            self.check_single(
-                &format!("`{}`", name.value),
-                same.map(|(name, _)| name.span),
-            );
+            let same = call.variables[..=at].iter().filter(|(other, _)| other == name);
+            self.check_single(&format!("`{}`", name.value), same.map(|(name, _)| name.span));
             // Values in braces become variables that start with `RUNBOOK_`.
             let valid = name.value.replace('-', "_").replace("RUNBOOK_", "runbook_");
             if verb != Verb::Shell {
@@ -120,9 +115,7 @@ impl Checker<'_> {
                 self.report(
                     Diagnostic::new(Code::UnknownWord, message, name.span)
                         .label("not allowed")
-                        .help(format!(
-                            "write `with {valid} = ...`, and `${valid}` in the program"
-                        )),
+                        .help(format!("write `with {valid} = ...`, and `${valid}` in the program")),
                 );
             }
             checked.push((name.value.clone(), value.clone()));

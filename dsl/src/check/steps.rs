@@ -54,8 +54,7 @@ impl Checker<'_> {
                 // The grammar has it only in loops.
                 ast::StepLine::Let(..) => {}
                 ast::StepLine::For(name, list, block) => {
-                    out.calls
-                        .extend(self.check_step_loop((name, list, block), line.span));
+                    out.calls.extend(self.check_step_loop((name, list, block), line.span));
                 }
             }
         }
@@ -94,16 +93,8 @@ impl Checker<'_> {
     fn check_step_here(&mut self, step: &mut Step) {
         step.on.value = Expr::Call(Node::new(HERE.to_owned(), step.on.span), Vec::new());
         step.leader_last = false;
-        let undos = step
-            .calls
-            .iter()
-            .flat_map(|call| call.undo.iter().flatten());
-        for call in step
-            .calls
-            .iter()
-            .chain(undos)
-            .filter(|call| call.verb != Verb::Shell)
-        {
+        let undos = step.calls.iter().flat_map(|call| call.undo.iter().flatten());
+        for call in step.calls.iter().chain(undos).filter(|call| call.verb != Verb::Shell) {
             self.report(
 Diagnostic::new(Code::Misplaced, "a step on `here` can only have `shell` lines", call.span)
 .label("needs a host")
@@ -234,10 +225,7 @@ Diagnostic::new(Code::HostNameOutsideStep, format!("`{name}` has no value on `he
         let first = step.calls.first();
         let first = first.filter(|call| matches!(call.verb, Verb::Shell | Verb::Service));
         let first = first.filter(|call| {
-            !call
-                .arguments
-                .get("name")
-                .is_some_and(|name| may_be_etcd(&name.value))
+            !call.arguments.get("name").is_some_and(|name| may_be_etcd(&name.value))
         });
         if let Some(word) = first.and_then(|call| call.arguments.get("if")) {
             self.report(
@@ -267,13 +255,9 @@ Diagnostic::new(Code::HostNameOutsideStep, format!("`{name}` has no value on `he
             && left == right
         {
             self.report(
-                Diagnostic::new(
-                    Code::UnreachableStep,
-                    "the step can never run",
-                    step.on.span,
-                )
-                .label("this excludes every host")
-                .help("name only the hosts to leave out"),
+                Diagnostic::new(Code::UnreachableStep, "the step can never run", step.on.span)
+                    .label("this excludes every host")
+                    .help("name only the hosts to leave out"),
             );
         }
     }
@@ -283,10 +267,7 @@ Diagnostic::new(Code::HostNameOutsideStep, format!("`{name}` has no value on `he
 fn works_on_member(call: &Call) -> bool {
     match call.verb {
         Verb::Archive | Verb::Restore | Verb::Configure | Verb::InstallCertificates => true,
-        Verb::Service => call
-            .arguments
-            .get("name")
-            .is_some_and(|n| is_etcd(&n.value)),
+        Verb::Service => call.arguments.get("name").is_some_and(|n| is_etcd(&n.value)),
         _ => false,
     }
 }

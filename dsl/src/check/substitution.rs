@@ -29,20 +29,11 @@ pub(super) struct Substitution<'a> {
 
 impl<'a> Substitution<'a> {
     pub fn new(bindings: &'a Bindings, parts_left: usize) -> Self {
-        Self {
-            bindings,
-            parts_left,
-            in_loop: false,
-            keep_parts: false,
-            in_condition: false,
-        }
+        Self { bindings, parts_left, in_loop: false, keep_parts: false, in_condition: false }
     }
 
     pub fn of_loop(bindings: &'a Bindings) -> Self {
-        Self {
-            in_loop: true,
-            ..Self::new(bindings, usize::MAX)
-        }
+        Self { in_loop: true, ..Self::new(bindings, usize::MAX) }
     }
 
     pub fn items(&mut self, items: &mut [Item]) {
@@ -61,26 +52,17 @@ impl<'a> Substitution<'a> {
                     self.expr(&mut head.list);
                     self.items(items);
                 }
-                Item::ProcedureCall {
-                    arguments, items, ..
-                } if self.in_loop => {
+                Item::ProcedureCall { arguments, items, .. } if self.in_loop => {
                     arguments.iter_mut().for_each(|(_, value)| self.expr(value));
                     self.items(items);
                 }
-                Item::Block {
-                    kind: BlockKind::Runbook(called),
-                    ..
-                } if self.in_loop => {
+                Item::Block { kind: BlockKind::Runbook(called), .. } if self.in_loop => {
                     for (_, value) in &mut called.loop_values {
                         self.expr(value);
                     }
                 }
                 // Inlined before, with its own arguments.
-                Item::ProcedureCall { .. }
-                | Item::Block {
-                    kind: BlockKind::Runbook(_),
-                    ..
-                } => {}
+                Item::ProcedureCall { .. } | Item::Block { kind: BlockKind::Runbook(_), .. } => {}
                 Item::Block { kind, items, .. } => {
                     if let BlockKind::When(guards) = kind {
                         self.guards(guards);
@@ -193,10 +175,7 @@ impl<'a> Substitution<'a> {
                 self.keep_parts |= [Function::Output.as_str(), GuardName::Succeeds.as_str()]
                     .contains(&name.value.as_str());
                 for (i, argument) in arguments.iter_mut().enumerate() {
-                    if !declared
-                        .get(i)
-                        .is_some_and(|a| is_word(a.ty, &argument.value))
-                    {
+                    if !declared.get(i).is_some_and(|a| is_word(a.ty, &argument.value)) {
                         self.expr(argument);
                     }
                 }
@@ -210,11 +189,9 @@ impl<'a> Substitution<'a> {
                 self.arguments(guard.name.entry().arguments, &mut guard.arguments);
                 (self.keep_parts, self.in_condition) = outer;
             }
-            Expr::Named(_) => expr
-                .value
-                .children_mut()
-                .into_iter()
-                .for_each(|part| self.expr(part)),
+            Expr::Named(_) => {
+                expr.value.children_mut().into_iter().for_each(|part| self.expr(part))
+            }
             Expr::Binary(_, left, right) => {
                 self.expr(left);
                 self.expr(right);
@@ -287,11 +264,7 @@ pub(super) fn count_parts(expr: &Expr) -> usize {
             })
             .sum(),
         Expr::List(items) | Expr::Call(_, items) => all(items),
-        Expr::BuiltIn(guard) => guard
-            .arguments
-            .values()
-            .map(|e| count_parts(&e.value))
-            .sum(),
+        Expr::BuiltIn(guard) => guard.arguments.values().map(|e| count_parts(&e.value)).sum(),
         Expr::Named(guard) => {
             all(&guard.arguments)
                 + all(guard.otherwise.as_slice())

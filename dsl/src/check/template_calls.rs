@@ -43,9 +43,7 @@ impl Kind {
     fn has(self, name: &str) -> bool {
         let is_built_in = || {
             let environment = Environment::new();
-            let found = environment
-                .empty_state()
-                .perform_test(self.as_str(), &[Value::from(name)]);
+            let found = environment.empty_state().perform_test(self.as_str(), &[Value::from(name)]);
             found.unwrap_or(false)
         };
         self.names().any(|known| known == name) || is_built_in()
@@ -92,10 +90,7 @@ pub(super) fn unknown_calls(
 
 fn report(kind: Kind, name: &str, span: Span, is_in_branch: bool, used_at: &str) -> Diagnostic {
     let (code, label) = if is_in_branch {
-        (
-            Code::UnknownFilterInBranch,
-            "the plan fails if the template gets here",
-        )
+        (Code::UnknownFilterInBranch, "the plan fails if the template gets here")
     } else {
         (Code::UnknownFilter, "unknown")
     };
@@ -108,40 +103,22 @@ fn report(kind: Kind, name: &str, span: Span, is_in_branch: bool, used_at: &str)
         }
         None => "`runbook explain unknown_filter` lists what there is".to_owned(),
     };
-    Diagnostic::new(
-        code,
-        format!("templates have no {} `{name}`", kind.as_str()),
-        span,
-    )
-    .label(label)
-    .help(format!("{help}; the template is used at {used_at}"))
+    Diagnostic::new(code, format!("templates have no {} `{name}`", kind.as_str()), span)
+        .label(label)
+        .help(format!("{help}; the template is used at {used_at}"))
 }
 
 /// The name's first occurrence from the instruction's line on.
 fn find_name(code: &Instructions<'_>, at: u32, name: &str, source: usize) -> Span {
     let text = code.source();
     let lines_before = code.get_line(at).unwrap_or(1).saturating_sub(1);
-    let line: usize = text
-        .split_inclusive('\n')
-        .take(lines_before)
-        .map(str::len)
-        .sum();
+    let line: usize = text.split_inclusive('\n').take(lines_before).map(str::len).sum();
     let is_call = |start: &usize| {
         let before = text[..*start].trim_end();
         before.ends_with(['|', '.'])
-            || ["is", "not", "filter"]
-                .iter()
-                .any(|word| before.ends_with(word))
+            || ["is", "not", "filter"].iter().any(|word| before.ends_with(word))
     };
-    let mut starts = text[line..]
-        .match_indices(name)
-        .map(|(offset, _)| line + offset);
-    let (start, length) = starts
-        .find(is_call)
-        .map_or((line, 0), |start| (start, name.len()));
-    Span {
-        source,
-        start,
-        end: start + length,
-    }
+    let mut starts = text[line..].match_indices(name).map(|(offset, _)| line + offset);
+    let (start, length) = starts.find(is_call).map_or((line, 0), |start| (start, name.len()));
+    Span { source, start, end: start + length }
 }

@@ -17,15 +17,7 @@ use crate::span::{Node, Span};
 use crate::suggest;
 
 /// Built-in names of the template engine.
-const ENGINE: &[&str] = &[
-    "range",
-    "dict",
-    "namespace",
-    "debug",
-    "loop",
-    "self",
-    "super",
-];
+const ENGINE: &[&str] = &["range", "dict", "namespace", "debug", "loop", "self", "super"];
 
 /// Names that only the member's environment file can use.
 const ENVIRONMENT_FILE: &[&str] = &["initial_cluster", "token", "state"];
@@ -82,8 +74,7 @@ impl Checker<'_> {
             self.check_template_name(&path, source, &text, usage);
             if let Some(field) = path.strip_prefix("member.") {
                 let place = find_word(&text, source, "member");
-                self.etcdctl_uses
-                    .note_field(&Node::new(field.to_owned(), place));
+                self.etcdctl_uses.note_field(&Node::new(field.to_owned(), place));
             }
             variables.extend(self.local_value(&path, usage.span));
         }
@@ -115,8 +106,7 @@ impl Checker<'_> {
         };
         let before = self.problems.len();
         let location = self.location(used_at);
-        self.problems
-            .extend(unknown_calls(&template, source, &location));
+        self.problems.extend(unknown_calls(&template, source, &location));
         let names: BTreeSet<_> = template.undeclared_variables(true).into_iter().collect();
         // Problems are reported for each use.
         if self.problems.len() == before {
@@ -128,39 +118,26 @@ impl Checker<'_> {
     /// The parameters that a template may read from the hosts of a target, as in `h.volume`.
     fn host_variables(&self, text: &str, span: Span) -> Vec<Variable> {
         let is_end = |c: char| !c.is_ascii_alphanumeric() && c != '_';
-        let after_dots = text
-            .split('.')
-            .skip(1)
-            .filter_map(|rest| rest.split(is_end).next());
+        let after_dots = text.split('.').skip(1).filter_map(|rest| rest.split(is_end).next());
         let parameters = after_dots.filter(|name| !is_field(name) && self.is_plain_parameter(name));
         let variables = parameters.map(|name| {
             self.scope.get(name);
-            (
-                format!("{EACH_HOST}{name}"),
-                Node::new(Expr::Name(name.to_owned()), span),
-            )
+            (format!("{EACH_HOST}{name}"), Node::new(Expr::Name(name.to_owned()), span))
         });
         variables.collect()
     }
 
     fn is_plain_parameter(&self, name: &str) -> bool {
         self.scope.peek(name).is_some_and(|symbol| {
-            matches!(
-                symbol.kind,
-                SymbolKind::Param | SymbolKind::ProcedureParameter
-            ) && symbol
-                .ty
-                .as_ref()
-                .is_some_and(|ty| *ty.item() != Type::Secret)
+            matches!(symbol.kind, SymbolKind::Param | SymbolKind::ProcedureParameter)
+                && symbol.ty.as_ref().is_some_and(|ty| *ty.item() != Type::Secret)
         })
     }
 
     /// The value of a loop, of a procedure's parameter, or of a name that a `run` line has replaced.
     fn local_value(&self, path: &str, span: Span) -> Option<Variable> {
         let mut parts = path.split('.');
-        let name = parts
-            .next()
-            .filter(|name| builtin_fields(name).is_empty())?;
+        let name = parts.next().filter(|name| builtin_fields(name).is_empty())?;
         let symbol = self.scope.peek(name)?;
         let value = Node::new(Expr::Name(name.to_owned()), span);
         if symbol.kind == SymbolKind::Target {
@@ -188,9 +165,7 @@ impl Checker<'_> {
     }
 
     fn load_template(&mut self, name: &str) -> Result<usize, LoaderError> {
-        let found = self
-            .brought_template(name)?
-            .map_or_else(|| self.loader.template(name), Ok)?;
+        let found = self.brought_template(name)?.map_or_else(|| self.loader.template(name), Ok)?;
         if let Some(index) = self.sources.iter().position(|s| *s == found) {
             return Ok(index);
         }
@@ -207,11 +182,7 @@ impl Checker<'_> {
     ) {
         let range = error.range().unwrap_or_else(|| {
             let line = error.line().unwrap_or(1).max(1);
-            let start: usize = text
-                .split_inclusive('\n')
-                .take(line - 1)
-                .map(str::len)
-                .sum();
+            let start: usize = text.split_inclusive('\n').take(line - 1).map(str::len).sum();
             start..start + text[start..].lines().next().map_or(0, str::len)
         });
         let mut message = error.kind().to_string();
@@ -227,11 +198,7 @@ impl Checker<'_> {
             Diagnostic::new(
                 Code::TemplateSyntax,
                 message,
-                Span {
-                    source,
-                    start: range.start.min(text.len()),
-                    end: range.end.min(text.len()),
-                },
+                Span { source, start: range.start.min(text.len()), end: range.end.min(text.len()) },
             )
             .label("can't be parsed")
             .help(format!("{advice}the template is used at {used}")),
@@ -318,11 +285,8 @@ impl Checker<'_> {
         if !self.may_suggest() {
             None
         } else if fields.is_empty() {
-            let names: Vec<&str> = self
-                .scope
-                .names()
-                .chain(["run", "cluster", "host", "member"])
-                .collect();
+            let names: Vec<&str> =
+                self.scope.names().chain(["run", "cluster", "host", "member"]).collect();
             suggest::nearest(name, names).map(str::to_owned)
         } else {
             suggest::nearest(field, fields.iter().copied()).map(|f| format!("{name}.{f}"))
@@ -362,13 +326,9 @@ impl Checker<'_> {
     fn report_undefined_name(&mut self, path: &str, place: Span, used_at: Span, help: &str) {
         let used = self.location(used_at);
         self.report(
-            Diagnostic::new(
-                Code::TemplateUndefined,
-                format!("`{path}` has no value"),
-                place,
-            )
-            .label("not defined")
-            .help(format!("{help}; the template is used at {used}")),
+            Diagnostic::new(Code::TemplateUndefined, format!("`{path}` has no value"), place)
+                .label("not defined")
+                .help(format!("{help}; the template is used at {used}")),
         );
     }
 
@@ -381,10 +341,7 @@ impl Checker<'_> {
 }
 
 fn is_local(symbol: &Symbol) -> bool {
-    matches!(
-        symbol.kind,
-        SymbolKind::Loop | SymbolKind::ProcedureParameter
-    )
+    matches!(symbol.kind, SymbolKind::Loop | SymbolKind::ProcedureParameter)
 }
 
 /// A runbook's parameter of type `host` is plain text for a template.
@@ -403,10 +360,6 @@ fn find_word(text: &str, source: usize, path: &str) -> Span {
                 && !text[i + path.len()..].starts_with(|c: char| c.is_alphanumeric() || c == '_')
         })
         .unwrap_or(0);
-    let end = if text[start..].starts_with(path) {
-        start + path.len()
-    } else {
-        start
-    };
+    let end = if text[start..].starts_with(path) { start + path.len() } else { start };
     Span { source, start, end }
 }

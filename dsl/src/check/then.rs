@@ -99,12 +99,7 @@ impl Checker<'_> {
             }
             arguments.push((name.clone(), value));
         }
-        Some(ThenRun {
-            runbook: Arc::new(runbook),
-            arguments,
-            when,
-            span,
-        })
+        Some(ThenRun { runbook: Arc::new(runbook), arguments, when, span })
     }
 
     fn check_later_runbook(&mut self, path: &Node<Expr>) -> Option<CheckedRunbook> {
@@ -120,10 +115,7 @@ impl Checker<'_> {
             }
             None => {
                 self.chain.count += 1;
-                let site = Site {
-                    given: None,
-                    ..self.site
-                };
+                let site = Site { given: None, ..self.site };
                 Some(run_checker(source, site, self.loader, None, self.chain))
             }
         };
@@ -148,10 +140,7 @@ impl Checker<'_> {
     fn obstacle_to_then(&self, name: &str, span: Span) -> Option<Diagnostic> {
         let Chain { earlier, count } = &*self.chain;
         if let Some(at) = earlier.iter().position(|file| file == name) {
-            let message = format!(
-                "`{name}` runs itself{}",
-                cycle_path(earlier[at + 1..].iter())
-            );
+            let message = format!("`{name}` runs itself{}", cycle_path(earlier[at + 1..].iter()));
             return Some(
                 Diagnostic::new(Code::ImportCycle, message, span)
                     .label("would never end")
@@ -250,9 +239,5 @@ fn words_to_text(constant: &mut Node<Expr>) {
     if let Expr::Name(word) = &constant.value {
         constant.value = Expr::Text(vec![TextPart::Literal(word.clone())]);
     }
-    constant
-        .value
-        .children_mut()
-        .into_iter()
-        .for_each(words_to_text);
+    constant.value.children_mut().into_iter().for_each(words_to_text);
 }

@@ -92,13 +92,9 @@ impl Checker<'_> {
             return;
         };
         self.report(
-            Diagnostic::new(
-                Code::MissingEdition,
-                "the file doesn't declare its edition",
-                span,
-            )
-            .label("no `edition` above")
-            .help("add `edition 1` at the top of the file"),
+            Diagnostic::new(Code::MissingEdition, "the file doesn't declare its edition", span)
+                .label("no `edition` above")
+                .help("add `edition 1` at the top of the file"),
         );
     }
 
@@ -131,13 +127,8 @@ impl Checker<'_> {
         let program = self.program;
         let procedures = program.procedures_of(0);
         CheckedLibrary {
-            guards: program
-                .guards_of(0)
-                .map(|(_, guard)| guard.name.value.clone())
-                .collect(),
-            procedures: procedures
-                .map(|(_, p)| self.describe_procedure(p))
-                .collect(),
+            guards: program.guards_of(0).map(|(_, guard)| guard.name.value.clone()).collect(),
+            procedures: procedures.map(|(_, p)| self.describe_procedure(p)).collect(),
         }
     }
 
@@ -150,11 +141,7 @@ impl Checker<'_> {
                 .iter()
                 .map(|p| (p.value.name.value.clone(), written(p.value.ty.span)))
                 .collect(),
-            about: procedure
-                .about
-                .as_ref()
-                .and_then(crate::parse::plain)
-                .unwrap_or_default(),
+            about: procedure.about.as_ref().and_then(crate::parse::plain).unwrap_or_default(),
         }
     }
 }

@@ -21,14 +21,10 @@ impl CheckedRunbook {
         for item in Item::flatten(&self.body) {
             match item {
                 Item::Step(step) => all.extend(&step.when),
-                Item::Block {
-                    kind: BlockKind::When(guards),
-                    ..
-                } => all.extend(guards),
-                Item::Block {
-                    kind: BlockKind::Runbook(called),
-                    ..
-                } => all.extend(&called.done_when),
+                Item::Block { kind: BlockKind::When(guards), .. } => all.extend(guards),
+                Item::Block { kind: BlockKind::Runbook(called), .. } => {
+                    all.extend(&called.done_when)
+                }
                 _ => {}
             }
         }
@@ -40,12 +36,9 @@ impl CheckedRunbook {
 
     /// The guards that are checked between the first step and the end of the run.
     fn guards_during_run(&self) -> Vec<&GuardUse> {
-        let steps = Item::steps(&self.body)
-            .into_iter()
-            .chain(&self.failure_steps);
-        let mut all: Vec<_> = steps
-            .flat_map(|step| step.requires.iter().chain(&step.ensures))
-            .collect();
+        let steps = Item::steps(&self.body).into_iter().chain(&self.failure_steps);
+        let mut all: Vec<_> =
+            steps.flat_map(|step| step.requires.iter().chain(&step.ensures)).collect();
         for item in Item::flatten(&self.body) {
             if let Item::Ensure(guard) = item {
                 all.push(guard);
@@ -81,11 +74,9 @@ impl Checker<'_> {
         let Expr::BuiltIn(guard) = &inner.value else {
             return;
         };
-        let (GuardName::Succeeds, Some(hosts), Some(program)) = (
-            guard.name,
-            guard.arguments.get("hosts"),
-            guard.arguments.get("program"),
-        ) else {
+        let (GuardName::Succeeds, Some(hosts), Some(program)) =
+            (guard.name, guard.arguments.get("hosts"), guard.arguments.get("program"))
+        else {
             return;
         };
         if hosts.value.calls(HOST)
@@ -116,11 +107,8 @@ impl Checker<'_> {
         while let Expr::Not(inner) = &condition.value {
             condition = inner;
         }
-        let Some(Meaning::BuiltIn {
-            name,
-            hosts: Some(MEMBERS),
-            ..
-        }) = self.conditions.meanings.get(&condition.span)
+        let Some(Meaning::BuiltIn { name, hosts: Some(MEMBERS), .. }) =
+            self.conditions.meanings.get(&condition.span)
         else {
             return;
         };
@@ -129,9 +117,7 @@ impl Checker<'_> {
         self.report_once(
             Diagnostic::new(Code::MisleadingCondition, message, condition.span)
                 .label("the same for each host")
-                .help(format!(
-                    "to ask for each host's own member, write `{of_host}`"
-                ))
+                .help(format!("to ask for each host's own member, write `{of_host}`"))
                 .replace_with(Some(&of_host)),
         );
     }
@@ -174,10 +160,7 @@ fn names_one_host(runbook: &CheckedRunbook, hosts: &Node<Expr>) -> bool {
         return false;
     };
     let is_list = |p: &Parameter| p.name.value == *name && matches!(p.ty, Type::List(_));
-    runbook
-        .targets
-        .iter()
-        .all(|target| target.name.value != *name)
+    runbook.targets.iter().all(|target| target.name.value != *name)
         && !runbook.parameters.iter().any(is_list)
 }
 

@@ -70,18 +70,14 @@ pub fn type_of_member_field(field: &str) -> Option<Type> {
         "extra" => Some(Type::List(Box::new(Type::Text))),
         // Only templates can use these.
         "wal_dir" | "peer_tls" => None,
-        text => builtin_fields("member")
-            .contains(&text)
-            .then_some(Type::Text),
+        text => builtin_fields("member").contains(&text).then_some(Type::Text),
     }
 }
 
 /// The fields of `member` that an expression can use.
 pub(super) fn member_fields() -> Vec<&'static str> {
     let all = builtin_fields("member").iter().copied();
-    all.chain(["member_name"])
-        .filter(|field| type_of_member_field(field).is_some())
-        .collect()
+    all.chain(["member_name"]).filter(|field| type_of_member_field(field).is_some()).collect()
 }
 
 /// Whether a host or a snapshot has a field of this name.
@@ -95,16 +91,7 @@ pub(crate) fn is_field(name: &str) -> bool {
 pub fn builtin_fields(name: &str) -> &'static [&'static str] {
     match name {
         "run" => &["id"],
-        "host" => &[
-            "name",
-            "address",
-            "os",
-            "os_version",
-            "arch",
-            "cores",
-            "memory",
-            "kernel",
-        ],
+        "host" => &["name", "address", "os", "os_version", "arch", "cores", "memory", "kernel"],
         "member" => &[
             "name",
             "cluster",
@@ -227,8 +214,7 @@ impl Checker<'_> {
         let is_known =
             |name: &str| self.scope.peek(name).is_some() || BUILTIN_NAMES.contains(&name);
         let source = &self.sources[text.source].text;
-        self.problems
-            .extend(crate::ansible::jinja_in_text(source, text, is_known));
+        self.problems.extend(crate::ansible::jinja_in_text(source, text, is_known));
     }
 
     /// Checks the expressions in text: each must be printable.
@@ -325,12 +311,9 @@ impl Checker<'_> {
     }
 
     fn report_undefined(&mut self, name: &str, span: Span, evaluation: Evaluation) {
-        let mut found = Diagnostic::new(
-            Code::UndefinedName,
-            format!("`{name}` is not defined"),
-            span,
-        )
-        .label("no such name");
+        let mut found =
+            Diagnostic::new(Code::UndefinedName, format!("`{name}` is not defined"), span)
+                .label("no such name");
         if let Some(gives) = self.scope.given_later(name) {
             found = found
                 .label("has no value yet")
@@ -353,15 +336,10 @@ impl Checker<'_> {
         } else if name == "here" {
             found = found.help("`here` can stand alone after a step's `on`, or in a condition: `succeeds(here, \"...\")`");
         } else if matches!(name, "initial_cluster" | "token" | "state") {
-            found = found.help(format!(
-                "`{name}` has a value only in the member's environment file"
-            ));
+            found =
+                found.help(format!("`{name}` has a value only in the member's environment file"));
         } else {
-            let reserved = if self.scope.in_procedure {
-                &[]
-            } else {
-                BUILTIN_NAMES
-            };
+            let reserved = if self.scope.in_procedure { &[] } else { BUILTIN_NAMES };
             let mut known = Vec::new();
             if self.may_suggest() {
                 known.extend(self.scope.names().chain(reserved.iter().copied()));
@@ -591,11 +569,7 @@ impl Checker<'_> {
         }
         if function == Function::Lookup {
             // No expression makes a map, so this only looks up a name again.
-            return Some(
-                self.type_of(checked.get("map")?, evaluation)?
-                    .item()
-                    .clone(),
-            );
+            return Some(self.type_of(checked.get("map")?, evaluation)?.item().clone());
         }
         Some((entry.result)())
     }
@@ -685,11 +659,7 @@ impl Checker<'_> {
             self.report_wrong_type(right.span, &optional.to_string(), fallback);
             return None;
         };
-        Some(if may_be_unset {
-            Type::Optional(Box::new(ty))
-        } else {
-            ty
-        })
+        Some(if may_be_unset { Type::Optional(Box::new(ty)) } else { ty })
     }
 
     pub(super) fn report_wrong_type(&mut self, span: Span, wanted: &str, found: &Type) {
@@ -825,10 +795,8 @@ fn operator_help(op: Op, l: &Type, r: &Type) -> Option<String> {
         {
             "compare a size with a size, such as `2GiB`"
         }
-        _ if matches!(
-            (l, r),
-            (Type::Duration, Type::Int) | (Type::Int, Type::Duration)
-        ) && !matches!(op, Op::Mul | Op::Div) =>
+        _ if matches!((l, r), (Type::Duration, Type::Int) | (Type::Int, Type::Duration))
+            && !matches!(op, Op::Mul | Op::Div) =>
         {
             "compare a duration with a duration, such as `30s`"
         }

@@ -7,11 +7,7 @@ use crate::diagnostic::Diagnostic;
 
 /// Does nothing if there are other errors, because they may hide a use.
 pub(super) fn check(checker: &mut Checker<'_>) {
-    if checker
-        .problems
-        .iter()
-        .any(|d| d.severity() == Severity::Error)
-    {
+    if checker.problems.iter().any(|d| d.severity() == Severity::Error) {
         return;
     }
     let mut found = Vec::new();
@@ -25,11 +21,9 @@ pub(super) fn check(checker: &mut Checker<'_>) {
                 "parameter",
                 "use it or remove it: whoever sets it expects an effect",
             ),
-            SymbolKind::Target => (
-                Code::UnusedTarget,
-                "target",
-                "use it in a step or a guard, or remove it",
-            ),
+            SymbolKind::Target => {
+                (Code::UnusedTarget, "target", "use it in a step or a guard, or remove it")
+            }
             SymbolKind::Output => (
                 Code::UnusedLet,
                 "output",

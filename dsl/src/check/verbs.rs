@@ -66,9 +66,8 @@ impl Checker<'_> {
                     ),
             );
         }
-        let has_computed_name = arguments
-            .get("name")
-            .is_some_and(|name| is_computed_unit(&name.value));
+        let has_computed_name =
+            arguments.get("name").is_some_and(|name| is_computed_unit(&name.value));
         Some(Call {
             has_computed_unit: entry.verb == Verb::Service && has_computed_name,
             verb: entry.verb,
@@ -94,9 +93,7 @@ impl Checker<'_> {
                     span,
                 )
                 .label("inside `undo`")
-                .help(format!(
-                    "remove it: `runbook explain {name}` says how it is undone"
-                )),
+                .help(format!("remove it: `runbook explain {name}` says how it is undone")),
             );
         }
     }
@@ -106,12 +103,9 @@ impl Checker<'_> {
             return Some(verb);
         }
         let word = name.value.as_str();
-        let unknown = Diagnostic::new(
-            Code::UnknownVerb,
-            format!("no verb is named `{word}`"),
-            name.span,
-        )
-        .label("unknown verb");
+        let unknown =
+            Diagnostic::new(Code::UnknownVerb, format!("no verb is named `{word}`"), name.span)
+                .label("unknown verb");
         self.report(if crate::catalogue::GuardName::parse(word).is_some() {
             unknown.help(format!("`{word}` is a guard: write `require {word}(...)`"))
         } else if let Some(help) = instead_of_verb(word) {
@@ -223,9 +217,7 @@ impl Checker<'_> {
         };
         let message = format!("`{}` needs {needs}", entry.name);
         self.report(
-            Diagnostic::new(code, message, span_without_undo(call))
-                .label(label)
-                .help(help),
+            Diagnostic::new(code, message, span_without_undo(call)).label(label).help(help),
         );
     }
 
@@ -238,10 +230,7 @@ impl Checker<'_> {
         let Expr::Name(word) = &value.value else {
             return None;
         };
-        entry
-            .arguments
-            .iter()
-            .find(|a| a.label == Some(word.as_str()))
+        entry.arguments.iter().find(|a| a.label == Some(word.as_str()))
     }
 
     /// Whether a word that could be a label is meant as the value, such as a parameter named `to`.
@@ -264,13 +253,9 @@ impl Checker<'_> {
     ) {
         let shown = self.source_text(at.span);
         let found = if followed {
-            Diagnostic::new(
-                Code::ExtraArgument,
-                format!("`{shown}` is given twice"),
-                at.span,
-            )
-            .label("second time")
-            .help("keep one of them")
+            Diagnostic::new(Code::ExtraArgument, format!("`{shown}` is given twice"), at.span)
+                .label("second time")
+                .help("keep one of them")
         } else {
             Diagnostic::new(
                 Code::MissingArgument,
@@ -325,10 +310,7 @@ impl Checker<'_> {
         call: &ast::Call,
         seen: &[&str],
     ) {
-        let absent = entry
-            .arguments
-            .iter()
-            .filter(|a| !a.optional && !seen.contains(&a.name));
+        let absent = entry.arguments.iter().filter(|a| !a.optional && !seen.contains(&a.name));
         for argument in absent {
             let name = argument.label.unwrap_or(argument.name);
             self.report(
@@ -368,12 +350,8 @@ impl Checker<'_> {
                 }
             }
             Verb::Configure => {
-                let template_use = TemplateUse {
-                    span,
-                    private: false,
-                    dest: None,
-                    environment_file: true,
-                };
+                let template_use =
+                    TemplateUse { span, private: false, dest: None, environment_file: true };
                 return self.check_template("etcd.conf.j2", template_use);
             }
             Verb::PutKey => {
@@ -414,10 +392,7 @@ impl Checker<'_> {
         for program in ["script", "check"].iter().filter_map(|a| arguments.get(a)) {
             self.check_shell_text(program, Some(variables));
         }
-        if ["creates", "check", "changes", "leaves"]
-            .iter()
-            .any(|a| arguments.contains_key(a))
-        {
+        if ["creates", "check", "changes", "leaves"].iter().any(|a| arguments.contains_key(a)) {
             return;
         }
         let end = arguments.get("script").map_or(span.end, |s| s.span.end);

@@ -29,12 +29,7 @@ pub(super) fn walk<'a>(visitor: &mut impl Visitor<'a>, items: &'a [Item]) {
             Item::Confirm { span, .. } => visitor.visit_confirm(*span),
             Item::Irreversible { span, .. } => visitor.visit_irreversible(*span),
             Item::Ensure(guard) => visitor.visit_guards(std::slice::from_ref(guard)),
-            Item::ProcedureCall {
-                arguments,
-                items,
-                span,
-                ..
-            } => {
+            Item::ProcedureCall { arguments, items, span, .. } => {
                 visitor.reporter().enter_call(*span, arguments);
                 walk(visitor, items);
                 visitor.reporter().leave_call();

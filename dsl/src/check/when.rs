@@ -12,11 +12,7 @@ impl Checker<'_> {
         let Some(condition) = when else {
             return item;
         };
-        Item::Block {
-            kind: BlockKind::When(self.check_guards(condition)),
-            items: vec![item],
-            span,
-        }
+        Item::Block { kind: BlockKind::When(self.check_guards(condition)), items: vec![item], span }
     }
 }
 
@@ -29,10 +25,7 @@ impl CheckedRunbook {
         let has_any = !conditional.is_empty();
 
         conditional.retain(|item| !matches!(item.children(), [Item::Confirm { .. }]));
-        let mut lines: Vec<_> = conditional
-            .into_iter()
-            .filter_map(conditional_line)
-            .collect();
+        let mut lines: Vec<_> = conditional.into_iter().filter_map(conditional_line).collect();
         lines.sort_unstable();
         lines.dedup();
 
@@ -48,11 +41,7 @@ impl CheckedRunbook {
         // The guards of a runbook are skipped with it.
         let mut requires = Vec::new();
         for item in Item::flatten(&skipped) {
-            if let Item::Block {
-                kind: BlockKind::Runbook(called),
-                ..
-            } = item
-            {
+            if let Item::Block { kind: BlockKind::Runbook(called), .. } = item {
                 requires.extend(called.requires.clone());
             }
         }
@@ -65,11 +54,7 @@ impl CheckedRunbook {
 
 const fn conditional_line(item: &Item) -> Option<Span> {
     match item {
-        Item::Block {
-            kind: BlockKind::When(_),
-            span,
-            ..
-        } => Some(*span),
+        Item::Block { kind: BlockKind::When(_), span, .. } => Some(*span),
         _ => None,
     }
 }

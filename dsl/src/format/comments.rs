@@ -35,8 +35,6 @@ impl<'a> Comments<'a> {
 
     /// Whether there is a comment in a range.
     pub fn within(&self, start: usize, end: usize) -> bool {
-        self.all[self.next..]
-            .iter()
-            .any(|c| c.span.start >= start && c.span.start < end)
+        self.all[self.next..].iter().any(|c| c.span.start >= start && c.span.start < end)
     }
 }

@@ -35,14 +35,12 @@ impl<'a> Printer<'a> {
                 (format!("{left} {} {right}", op.as_str()), own)
             }
             Expr::Not(inner) => (format!("not {}", self.bound(inner, NOT)), NOT),
-            Expr::Field(of, field) => (
-                format!("{}.{}", self.bound(of, PRIMARY), field.value),
-                PRIMARY,
-            ),
-            Expr::Call(name, arguments) => (
-                format!("{}{}", name.value, self.arguments(arguments)),
-                PRIMARY,
-            ),
+            Expr::Field(of, field) => {
+                (format!("{}.{}", self.bound(of, PRIMARY), field.value), PRIMARY)
+            }
+            Expr::Call(name, arguments) => {
+                (format!("{}{}", name.value, self.arguments(arguments)), PRIMARY)
+            }
             Expr::List(items) => {
                 let items: Vec<String> = items.iter().map(|i| self.expr(i)).collect();
                 (format!("[{}]", items.join(", ")), PRIMARY)
@@ -57,11 +55,7 @@ impl<'a> Printer<'a> {
             | Expr::BuiltIn(_)
             | Expr::Named(_) => (self.slice(expr.span).to_owned(), PRIMARY),
         };
-        if binds < least {
-            format!("({text})")
-        } else {
-            text
-        }
+        if binds < least { format!("({text})") } else { text }
     }
 
     /// Keeps the author's parentheses in `(a and b) or c`, which `when` requires.
@@ -87,14 +81,7 @@ impl<'a> Printer<'a> {
     /// One of several values in a row, where a `where` and an `in` need parentheses.
     pub(super) fn word(&self, word: &Node<Expr>) -> String {
         let needs_parentheses = has_outer_in(&word.value);
-        self.bound(
-            word,
-            if needs_parentheses {
-                PRIMARY
-            } else {
-                precedence(Op::Or)
-            },
-        )
+        self.bound(word, if needs_parentheses { PRIMARY } else { precedence(Op::Or) })
     }
 }
 

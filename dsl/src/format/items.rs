@@ -15,13 +15,9 @@ impl FormatLine for Item {
             Item::Edition(number) => ("header", vec![format!("edition {}", printer.expr(number))]),
             Item::Param(param) => ("param", param_columns(printer, param)),
             Item::Target(target) => ("target", target_columns(printer, target)),
-            Item::Let(name, value) => (
-                "let",
-                vec![
-                    format!("let {}", name.value),
-                    format!(" = {}", printer.expr(value)),
-                ],
-            ),
+            Item::Let(name, value) => {
+                ("let", vec![format!("let {}", name.value), format!(" = {}", printer.expr(value))])
+            }
             _ => return None,
         })
     }
@@ -71,9 +67,7 @@ impl FormatLine for Item {
             Item::Irreversible(text, asks, when) => {
                 let confirm = if *asks { "confirm " } else { "" };
                 let text = printer.expr(text);
-                printer
-                    .out
-                    .push_str(&format!("irreversible {confirm}{text}"));
+                printer.out.push_str(&format!("irreversible {confirm}{text}"));
                 write_when(printer, when.as_ref());
             }
             Item::OnFailure(block) => {
@@ -85,9 +79,7 @@ impl FormatLine for Item {
             }
             Item::ProcedureCall(invoke) => {
                 let arguments = printer.arguments(&invoke.arguments);
-                printer
-                    .out
-                    .push_str(&format!("{}{arguments}", invoke.name.value));
+                printer.out.push_str(&format!("{}{arguments}", invoke.name.value));
             }
             // Written by `columns`, aligned with their neighbors.
             Item::About(_)
@@ -161,12 +153,7 @@ fn param_columns(printer: &Printer<'_>, param: &Param) -> Vec<String> {
         ty.push_str(&format!(" = {}", printer.expr(default)));
     }
     let mut columns = vec![format!("param {}:", param.name.value), ty];
-    columns.extend(
-        param
-            .doc
-            .as_ref()
-            .map(|d| format!("   {}", printer.expr(d))),
-    );
+    columns.extend(param.doc.as_ref().map(|d| format!("   {}", printer.expr(d))));
     columns
 }
 

@@ -123,9 +123,7 @@ impl<'a> Printer<'a> {
 
     /// Whether a comment between two offsets would end up between their lines.
     fn own_line_comment(&self, start: usize, end: usize) -> bool {
-        let first_line = self.text[start..]
-            .find('\n')
-            .map_or(self.text.len(), |n| start + n);
+        let first_line = self.text[start..].find('\n').map_or(self.text.len(), |n| start + n);
         self.comments.within(first_line.min(end), end)
     }
 
@@ -186,8 +184,7 @@ impl<'a> Printer<'a> {
 }
 
 fn newlines(text: &str, start: usize, end: usize) -> usize {
-    text.get(start..end.min(text.len()))
-        .map_or(0, |t| t.bytes().filter(|b| *b == b'\n').count())
+    text.get(start..end.min(text.len())).map_or(0, |t| t.bytes().filter(|b| *b == b'\n').count())
 }
 
 /// Pads each column to its widest cell. Separators are part of the cells.
@@ -201,9 +198,7 @@ fn align(rows: &[Vec<String>]) -> Vec<String> {
             .max()
             .unwrap_or(0)
     };
-    let widths: Vec<usize> = (0..rows.iter().map(Vec::len).max().unwrap_or(0))
-        .map(width)
-        .collect();
+    let widths: Vec<usize> = (0..rows.iter().map(Vec::len).max().unwrap_or(0)).map(width).collect();
     rows.iter()
         .map(|row| {
             let mut out = String::new();

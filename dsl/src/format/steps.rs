@@ -9,19 +9,9 @@ use crate::span::{Node, Span};
 
 /// Writes a step, after the indentation.
 pub(super) fn write(printer: &mut Printer<'_>, step: &Step) {
-    let head = format!(
-        "step {} on {}",
-        printer.expr(&step.title),
-        printer.expr(&step.on)
-    );
-    let options: Vec<String> = step
-        .options
-        .iter()
-        .map(|o| option(printer, &o.value))
-        .collect();
-    let line = [std::slice::from_ref(&head), options.as_slice()]
-        .concat()
-        .join(" ");
+    let head = format!("step {} on {}", printer.expr(&step.title), printer.expr(&step.on));
+    let options: Vec<String> = step.options.iter().map(|o| option(printer, &o.value)).collect();
+    let line = [std::slice::from_ref(&head), options.as_slice()].concat().join(" ");
     if options.is_empty() || printer.fits(&format!("{line} {{")) {
         printer.out.push_str(&line);
     } else {
@@ -43,11 +33,7 @@ fn option(printer: &Printer<'_>, option: &StepOption) -> String {
         StepOption::LeaderLast => "leader last".to_owned(),
         StepOption::Timeout(time) => format!("timeout {}", printer.expr(time)),
         StepOption::Retry(count, pause) => {
-            format!(
-                "retry {} every {}",
-                printer.expr(count),
-                printer.expr(pause)
-            )
+            format!("retry {} every {}", printer.expr(count), printer.expr(pause))
         }
         StepOption::UnreachableFail => "on unreachable fail".to_owned(),
         StepOption::UnreachableWait(time) => format!("on unreachable wait {}", printer.expr(time)),
@@ -128,9 +114,7 @@ fn inline(printer: &Printer<'_>, undo: &Block<Call>) -> Option<String> {
     let [only] = undo.lines.as_slice() else {
         return None;
     };
-    let commented = printer
-        .comments
-        .within(undo.open.span.start, undo.close.span.end);
+    let commented = printer.comments.within(undo.open.span.start, undo.close.span.end);
     (!commented && only.value.undo.is_none())
         .then(|| format!("undo {{ {} }}", words(printer, &only.value, None)))
 }
@@ -167,8 +151,5 @@ fn is_label(argument: &Node<Expr>) -> bool {
     let Expr::Name(name) = &argument.value else {
         return false;
     };
-    VERBS
-        .iter()
-        .flat_map(|v| v.arguments)
-        .any(|a| a.label == Some(name.as_str()))
+    VERBS.iter().flat_map(|v| v.arguments).any(|a| a.label == Some(name.as_str()))
 }

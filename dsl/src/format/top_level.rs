@@ -56,11 +56,7 @@ fn parameters(printer: &Printer<'_>, all: &[Node<ProcedureParameter>]) -> String
 }
 
 fn write_guard(printer: &mut Printer<'_>, guard: &Guard) {
-    let head = format!(
-        "guard {}({}) =",
-        guard.name.value,
-        parameters(printer, &guard.parameters)
-    );
+    let head = format!("guard {}({}) =", guard.name.value, parameters(printer, &guard.parameters));
     let condition = printer.condition(&guard.condition);
     let margin = printer.margin(2);
     let mut out = format!("{head} {condition}");

@@ -58,10 +58,7 @@ fn parse_text(
     };
     problems.sort_by_key(|d| d.span().start);
     if problems.is_empty() {
-        Ok(ParsedFile {
-            lines,
-            comments: scanned.comments,
-        })
+        Ok(ParsedFile { lines, comments: scanned.comments })
     } else {
         Err(problems)
     }
@@ -73,12 +70,7 @@ pub(super) fn parse_scanned(
     source: usize,
     gaps: Vec<Gap>,
 ) -> (Vec<Node<TopLevelItem>>, Vec<Diagnostic>) {
-    let mut builder = AstBuilder {
-        offset: 0,
-        source,
-        gaps,
-        problems: Vec::new(),
-    };
+    let mut builder = AstBuilder { offset: 0, source, gaps, problems: Vec::new() };
     match Grammar::parse(Rule::file, text) {
         Ok(pairs) => (builder.file(pairs, text), builder.problems),
         Err(error) => (Vec::new(), vec![syntax_errors::from_pest(&error, text, 0)]),
@@ -132,11 +124,7 @@ impl AstBuilder {
         &mut self,
         parts: impl Iterator<Item = Pair<'i, Rule>>,
     ) -> Block<T> {
-        let mut block = Block {
-            lines: Vec::new(),
-            open: Node::default(),
-            close: Node::default(),
-        };
+        let mut block = Block { lines: Vec::new(), open: Node::default(), close: Node::default() };
         for part in parts {
             let span = self.span(&part);
             match part.as_rule() {
@@ -204,9 +192,7 @@ impl AstBuilder {
             Rule::for_each => {
                 let (name, list) = self.loop_head(parts.next()?)?;
                 let mut parts = parts.peekable();
-                let leader_last = parts
-                    .next_if(|p| p.as_rule() == Rule::leader_last)
-                    .is_some();
+                let leader_last = parts.next_if(|p| p.as_rule() == Rule::leader_last).is_some();
                 Item::For(name, list, leader_last, self.block(parts))
             }
             Rule::finally => Item::Finally(self.block(parts)),
@@ -238,12 +224,7 @@ impl AstBuilder {
         while let Some(part) = parts.next_if(|part| part.as_rule() == Rule::variable) {
             arguments.extend(self.variable(part));
         }
-        Some(Run {
-            path,
-            on,
-            arguments,
-            when: self.line_when(parts.next()),
-        })
+        Some(Run { path, on, arguments, when: self.line_when(parts.next()) })
     }
 
     /// The condition of `run` or `confirm`. It's grouped like that of a step.
@@ -277,21 +258,12 @@ impl AstBuilder {
                 _ => {}
             }
         }
-        Some(Param {
-            name: name?,
-            ty: ty?,
-            default,
-            doc,
-        })
+        Some(Param { name: name?, ty: ty?, default, doc })
     }
 
     pub(super) fn type_ref(&mut self, pair: Pair<'_, Rule>) -> Node<TypeRef> {
         let span = self.span(&pair);
-        let mut ty = TypeRef {
-            name: Node::default(),
-            arguments: Vec::new(),
-            optional: false,
-        };
+        let mut ty = TypeRef { name: Node::default(), arguments: Vec::new(), optional: false };
         for part in pair.into_inner() {
             match part.as_rule() {
                 Rule::name => ty.name = self.name(&part),
@@ -322,18 +294,10 @@ impl AstBuilder {
                     _ => {}
                 }
             }
-            let value = if any {
-                Expect::Any
-            } else {
-                Expect::Counts(counts)
-            };
+            let value = if any { Expect::Any } else { Expect::Counts(counts) };
             Node::new(value, span)
         });
-        Some(Target {
-            name,
-            hosts,
-            expect,
-        })
+        Some(Target { name, hosts, expect })
     }
 
     fn require(&mut self, pair: Pair<'_, Rule>) -> Option<Require> {
@@ -349,12 +313,7 @@ impl AstBuilder {
                 _ => {}
             }
         }
-        Some(Require {
-            warn_only,
-            condition: condition?,
-            otherwise,
-            override_names,
-        })
+        Some(Require { warn_only, condition: condition?, otherwise, override_names })
     }
 
     fn ensure(&mut self, pair: Pair<'_, Rule>) -> Option<Ensure> {
@@ -368,11 +327,7 @@ impl AstBuilder {
                 _ => {}
             }
         }
-        Some(Ensure {
-            condition: condition?,
-            within,
-            otherwise,
-        })
+        Some(Ensure { condition: condition?, within, otherwise })
     }
 
     fn step<'i>(&mut self, mut parts: impl Iterator<Item = Pair<'i, Rule>>) -> Option<Step> {
@@ -448,12 +403,7 @@ impl AstBuilder {
                 _ => arguments.push(self.expr(part)),
             }
         }
-        Some(Call {
-            verb: verb?,
-            arguments,
-            variables,
-            undo,
-        })
+        Some(Call { verb: verb?, arguments, variables, undo })
     }
 }
 
@@ -470,10 +420,7 @@ impl ParseLine for Item {
             Rule::require => builder.require(pair).map(Item::Require),
             Rule::ensure => builder.ensure(pair).map(Item::Ensure),
             Rule::irreversible => {
-                let asks = pair
-                    .clone()
-                    .into_inner()
-                    .any(|p| p.as_rule() == Rule::kw_confirm);
+                let asks = pair.clone().into_inner().any(|p| p.as_rule() == Rule::kw_confirm);
                 let mut parts = pair.into_inner().skip_while(|p| {
                     matches!(p.as_rule(), Rule::kw_irreversible | Rule::kw_confirm)
                 });

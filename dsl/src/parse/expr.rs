@@ -85,10 +85,7 @@ impl AstBuilder {
                 Rule::kw_not => nots.push(span),
                 Rule::field => {
                     let name = part.as_str().trim_start_matches('.').trim().to_owned();
-                    let name_span = Span {
-                        start: span.end - name.len(),
-                        ..span
-                    };
+                    let name_span = Span { start: span.end - name.len(), ..span };
                     value = value.map(|of| {
                         let whole = join(of.span, span);
                         Node::new(Expr::dotted(of, Node::new(name, name_span)), whole)
@@ -151,11 +148,7 @@ impl AstBuilder {
             if self.too_many_fields(fields, path.span) {
                 break;
             }
-            let span = Span {
-                start,
-                end: start + name.len(),
-                ..path.span
-            };
+            let span = Span { start, end: start + name.len(), ..path.span };
             start = span.end + 1;
             value = Some(match value {
                 None => Node::new(Expr::Name(name.to_owned()), span),
@@ -181,10 +174,7 @@ impl AstBuilder {
     }
 
     pub(super) fn args(&mut self, pair: Pair<'_, Rule>) -> Vec<Node<Expr>> {
-        pair.into_inner()
-            .filter(|p| p.as_rule() == Rule::expr)
-            .map(|p| self.expr(p))
-            .collect()
+        pair.into_inner().filter(|p| p.as_rule() == Rule::expr).map(|p| self.expr(p)).collect()
     }
 
     pub(super) fn number_node(&mut self, pair: &Pair<'_, Rule>) -> Node<Expr> {
@@ -284,10 +274,7 @@ fn build_tree(operands: Vec<Node<Expr>>, operators: &[Op], span: Span) -> Node<E
         let Some(next) = operators.next() else {
             continue;
         };
-        while pending
-            .last()
-            .is_some_and(|op| precedence(*op) >= precedence(*next))
-        {
+        while pending.last().is_some_and(|op| precedence(*op) >= precedence(*next)) {
             apply_operator(&mut values, &mut pending);
         }
         pending.push(*next);
@@ -296,27 +283,18 @@ fn build_tree(operands: Vec<Node<Expr>>, operators: &[Op], span: Span) -> Node<E
         apply_operator(&mut values, &mut pending);
     }
     // INVARIANT: in the grammar, an expression contains an operand.
-    values
-        .pop()
-        .unwrap_or_else(|| Node::new(Expr::Bool(false), span))
+    values.pop().unwrap_or_else(|| Node::new(Expr::Bool(false), span))
 }
 
 /// Applies the last pending operator to the last two values.
 fn apply_operator(values: &mut Vec<Node<Expr>>, pending: &mut Vec<Op>) {
     if let (Some(op), Some(right), Some(left)) = (pending.pop(), values.pop(), values.pop()) {
         let span = join(left.span, right.span);
-        values.push(Node::new(
-            Expr::Binary(op, Box::new(left), Box::new(right)),
-            span,
-        ));
+        values.push(Node::new(Expr::Binary(op, Box::new(left), Box::new(right)), span));
     }
 }
 
 /// The smallest span that contains both.
 pub(crate) fn join(a: Span, b: Span) -> Span {
-    Span {
-        source: a.source,
-        start: a.start.min(b.start),
-        end: a.end.max(b.end),
-    }
+    Span { source: a.source, start: a.start.min(b.start), end: a.end.max(b.end) }
 }

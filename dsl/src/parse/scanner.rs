@@ -29,9 +29,7 @@ pub(super) fn scan(text: &str) -> ScannedText {
         out: ScannedText::default(),
     };
     scanner.run();
-    let SourceScanner {
-        mut out, blanked, ..
-    } = scanner;
+    let SourceScanner { mut out, blanked, .. } = scanner;
     // Only whole characters were replaced by spaces, so this is valid UTF-8.
     out.text = String::from_utf8(blanked)
         .unwrap_or_else(|e| String::from_utf8_lossy(e.as_bytes()).into_owned());
@@ -68,9 +66,7 @@ impl SourceScanner<'_> {
 
     fn scan_comment(&mut self) {
         let start = self.at;
-        let end = self.text[start..]
-            .find('\n')
-            .map_or(self.text.len(), |n| start + n);
+        let end = self.text[start..].find('\n').map_or(self.text.len(), |n| start + n);
         let line_start = self.text[..start].rfind('\n').map_or(0, |i| i + 1);
         let text = self.text[start..end].trim_end();
         self.reject_invisible(start, end);
@@ -78,10 +74,7 @@ impl SourceScanner<'_> {
         self.out.comments.push(Comment {
             text: text.to_owned(),
             span: span(start, start + text.len()),
-            own_line: self.text[line_start..start]
-                .trim_start_matches('\u{FEFF}')
-                .trim()
-                .is_empty(),
+            own_line: self.text[line_start..start].trim_start_matches('\u{FEFF}').trim().is_empty(),
         });
         self.at = end;
     }
@@ -183,10 +176,7 @@ impl SourceScanner<'_> {
             }
             Some((opened_at, open)) => {
                 // Close the nearest matching bracket. If there is none, this one is unmatched.
-                let matching = self
-                    .open
-                    .iter()
-                    .rposition(|(_, o)| closing_bracket(*o) == c);
+                let matching = self.open.iter().rposition(|(_, o)| closing_bracket(*o) == c);
                 let diagnostic = match matching {
                     Some(depth) => {
                         self.open.truncate(depth);
@@ -236,9 +226,7 @@ impl SourceScanner<'_> {
         }
         if let Some(help) = quote_help(c) {
             // Typographic quotes come in pairs; report only one per line.
-            let line_end = self.text[self.at..]
-                .find('\n')
-                .map_or(self.text.len(), |n| self.at + n);
+            let line_end = self.text[self.at..].find('\n').map_or(self.text.len(), |n| self.at + n);
             self.report(
                 Diagnostic::new(
                     Code::BadCharacter,
@@ -363,9 +351,5 @@ pub(crate) fn is_hidden(c: char) -> bool {
 }
 
 fn span(start: usize, end: usize) -> Span {
-    Span {
-        source: 0,
-        start,
-        end,
-    }
+    Span { source: 0, start, end }
 }

@@ -52,11 +52,7 @@ fn how_to_name(name: &str) -> String {
 /// The error for `} else {`, which keeps the whole runbook from being parsed.
 pub(super) fn else_block(text: &str, offset: usize) -> Option<Diagnostic> {
     let start = offset + text.find("} else {")? + "} ".len();
-    let span = Span {
-        source: 0,
-        start,
-        end: start + "else".len(),
-    };
+    let span = Span { source: 0, start, end: start + "else".len() };
     let help = "write a second step, with the opposite condition in its first line: `when not (CONDITION)`";
     let error = Diagnostic::new(Code::Syntax, "runbooks have no `else` block", span);
     Some(error.label("not allowed here").help(help))
@@ -92,11 +88,7 @@ fn quoted_expression(line: &str, open: usize, quote: usize, offset: usize) -> Op
     if inside.matches('"').count() % 2 == 1 || !line[close..].contains('"') {
         return None;
     }
-    let span = Span {
-        source: 0,
-        start: offset + open,
-        end: offset + close + 1,
-    };
+    let span = Span { source: 0, start: offset + open, end: offset + close + 1 };
     let message = "an expression in braces can't contain quotation marks";
     let help = without_quotes(inside);
     Some(
@@ -114,14 +106,8 @@ fn without_quotes(expression: &str) -> String {
             "for its value before the run, put `let NAME = {expression}` above the first step, and write `{{NAME}}` here; for its value during the run, let an earlier step run the command with `gives NAME`"
         );
     }
-    let may_be_unset = ["key(", "setting("]
-        .iter()
-        .any(|name| expression.starts_with(name));
-    let fallback = if may_be_unset && expression.ends_with(')') {
-        " or \"unset\""
-    } else {
-        ""
-    };
+    let may_be_unset = ["key(", "setting("].iter().any(|name| expression.starts_with(name));
+    let fallback = if may_be_unset && expression.ends_with(')') { " or \"unset\"" } else { "" };
 
     let (mut lets, mut named) = (Vec::new(), String::new());
     for (at, part) in format!("{expression}{fallback}").split('"').enumerate() {
@@ -133,10 +119,7 @@ fn without_quotes(expression: &str) -> String {
             named += &name;
         }
     }
-    format!(
-        "put {} above the step, and write `{{{named}}}` here",
-        lets.join(" and ")
-    )
+    format!("put {} above the step, and write `{{{named}}}` here", lets.join(" and "))
 }
 
 /// The help for an unexpected token. `line` is what comes before it.

@@ -46,10 +46,7 @@ impl StepCache {
         for row in &rows {
             short.extend([&text[whole..row.span.start], PLACEHOLDER]);
             whole = row.span.end;
-            gaps.push(Gap {
-                short: short.len(),
-                whole,
-            });
+            gaps.push(Gap { short: short.len(), whole });
         }
         short += &text[whole..];
         let (mut file, mut problems) = parse_scanned(&short, 0, gaps);
@@ -98,11 +95,7 @@ impl StepCache {
                     row.steps.end += 1;
                     row.span.end = span.end;
                 }
-                _ => rows.push(Row {
-                    steps: index..index + 1,
-                    span,
-                    moved_by,
-                }),
+                _ => rows.push(Row { steps: index..index + 1, span, moved_by }),
             }
         }
         rows
@@ -150,9 +143,7 @@ mod tests {
             include_str!("../../../docs/guides/write-runbooks.md"),
             include_str!("../../../docs/guides/test-runbooks.md"),
         ];
-        let blocks = pages
-            .into_iter()
-            .flat_map(|page| page.split("```etcdrb\n").skip(1));
+        let blocks = pages.into_iter().flat_map(|page| page.split("```etcdrb\n").skip(1));
         let examples = blocks.filter_map(|block| block.split("```").next());
         examples
             .chain([

@@ -78,10 +78,7 @@ pub(super) fn invalid_top_level(text: &str, span: Span) -> Diagnostic {
     Diagnostic::new(
         Code::NoRunbook,
         format!("expected `runbook NAME {{`, found `{}`", shorten(word)),
-        Span {
-            end: span.start + word.len(),
-            ..span
-        },
+        Span { end: span.start + word.len(), ..span },
     )
     .label("not a runbook")
     .suggest(word, TOP_WORDS)
@@ -130,10 +127,7 @@ pub(super) fn invalid_line(text: &str, span: Span, kind: LineKind) -> Diagnostic
 }
 
 fn unknown_statement(word: &str, span: Span) -> Diagnostic {
-    let word_span = Span {
-        end: span.start + word.len(),
-        ..span
-    };
+    let word_span = Span { end: span.start + word.len(), ..span };
     let found = Diagnostic::new(
         Code::UnknownStatement,
         format!("a line of a runbook can't start with `{}`", shorten(word)),
@@ -157,10 +151,7 @@ fn unknown_test_line(word: &str, span: Span) -> Diagnostic {
     Diagnostic::new(
         Code::UnknownStatement,
         format!("a line of a test can't start with `{}`", shorten(word)),
-        Span {
-            end: span.start + word.len(),
-            ..span
-        },
+        Span { end: span.start + word.len(), ..span },
     )
     .label("unknown here")
     .help("lines start with `given`, `when` or `expect`; see `runbook explain test`")
@@ -204,20 +195,12 @@ pub(super) fn from_pest_before(
     } else {
         (at, at + found.len())
     };
-    let span = Span {
-        source: 0,
-        start: offset + start,
-        end: offset + stop,
-    };
+    let span = Span { source: 0, start: offset + start, end: offset + stop };
     if matches!(&error.variant, ErrorVariant::CustomError { .. }) {
         return Diagnostic::new(Code::TooDeep, "this is nested too deeply", span).label("here");
     }
     let wanted = expected_words(error, end);
-    let what = if found.is_empty() {
-        end.to_owned()
-    } else {
-        format!("`{}`", shorten(found))
-    };
+    let what = if found.is_empty() { end.to_owned() } else { format!("`{}`", shorten(found)) };
     let message = match join_words(&wanted) {
         Some(wanted) => format!("expected {wanted}, found {what}"),
         None => format!("{what} isn't allowed here"),
@@ -243,11 +226,7 @@ fn expected_words(error: &Error<Rule>, end: &'static str) -> Vec<&'static str> {
     };
     let mut wanted: Vec<&'static str> = Vec::new();
     for word in positives.iter().filter_map(|r| rule_names::describe(*r)) {
-        let word = if word == rule_names::LINE_END {
-            end
-        } else {
-            word
-        };
+        let word = if word == rule_names::LINE_END { end } else { word };
         if !wanted.contains(&word) {
             wanted.push(word);
         }

@@ -15,10 +15,7 @@ impl AstBuilder {
     ) -> Option<Test> {
         let mut head = parts.next()?.into_inner();
         let name = head.rfind(|p| p.as_rule() == Rule::text)?;
-        Some(Test {
-            name: self.text(name),
-            block: self.block(parts),
-        })
+        Some(Test { name: self.text(name), block: self.block(parts) })
     }
 
     fn terms(&mut self, pair: Pair<'_, Rule>) -> Vec<Node<Expr>> {

@@ -15,16 +15,11 @@ use crate::span::{Node, Span};
 /// Converts a `text` pair to [`Expr::Text`].
 pub(super) fn text(builder: &mut AstBuilder, pair: &Pair<'_, Rule>) -> Expr {
     let whole = pair.as_str();
-    let parts = match whole
-        .strip_prefix("\"\"\"")
-        .and_then(|t| t.strip_suffix("\"\"\""))
-    {
+    let parts = match whole.strip_prefix("\"\"\"").and_then(|t| t.strip_suffix("\"\"\"")) {
         Some(block) => vec![TextPart::Literal(dedent(block))],
         None => {
             let start = builder.span(pair).start + 1;
-            let inner = whole
-                .get(1..whole.len().saturating_sub(1))
-                .unwrap_or_default();
+            let inner = whole.get(1..whole.len().saturating_sub(1)).unwrap_or_default();
             TextParser {
                 builder,
                 inner,
@@ -43,26 +38,18 @@ pub(super) fn text(builder: &mut AstBuilder, pair: &Pair<'_, Rule>) -> Expr {
 /// Removes the common indentation of multi-line text, an empty first line, and the indentation of
 /// the last line: they belong to the runbook's layout.
 fn dedent(block: &str) -> String {
-    let Some(lines) = block
-        .strip_prefix("\r\n")
-        .or_else(|| block.strip_prefix('\n'))
-    else {
+    let Some(lines) = block.strip_prefix("\r\n").or_else(|| block.strip_prefix('\n')) else {
         return block.to_owned();
     };
-    let lines: Vec<&str> = lines
-        .split('\n')
-        .map(|l| l.strip_suffix('\r').unwrap_or(l))
-        .collect();
+    let lines: Vec<&str> = lines.split('\n').map(|l| l.strip_suffix('\r').unwrap_or(l)).collect();
     let depth = lines
         .iter()
         .filter(|l| !l.trim().is_empty())
         .map(|l| l.len() - l.trim_start_matches([' ', '\t']).len())
         .min()
         .unwrap_or(0);
-    let cut: Vec<&str> = lines
-        .iter()
-        .map(|l| if l.trim().is_empty() { "" } else { &l[depth..] })
-        .collect();
+    let cut: Vec<&str> =
+        lines.iter().map(|l| if l.trim().is_empty() { "" } else { &l[depth..] }).collect();
     cut.join("\n")
 }
 
@@ -186,23 +173,14 @@ impl TextParser<'_> {
 
     fn flush(&mut self) {
         if !self.literal.is_empty() {
-            self.parts
-                .push(TextPart::Literal(std::mem::take(&mut self.literal)));
+            self.parts.push(TextPart::Literal(std::mem::take(&mut self.literal)));
         }
     }
 
     /// `range` is in `inner`.
     fn report(&mut self, range: Range<usize>, message: &str, label: &str, help: &str) {
-        let span = Span {
-            source: 0,
-            start: self.start + range.start,
-            end: self.start + range.end,
-        };
-        self.builder.report(
-            Diagnostic::new(Code::BadText, message, span)
-                .label(label)
-                .help(help),
-        );
+        let span = Span { source: 0, start: self.start + range.start, end: self.start + range.end };
+        self.builder.report(Diagnostic::new(Code::BadText, message, span).label(label).help(help));
     }
 }
 

@@ -49,11 +49,7 @@ impl AstBuilder {
             )
         };
         if !lines.iter().any(has_content) && (!seen || !lines.is_empty()) {
-            let end = Span {
-                source: 0,
-                start: text.len(),
-                end: text.len(),
-            };
+            let end = Span { source: 0, start: text.len(), end: text.len() };
             self.report_missing_runbook(lines.last().map_or(end, |l| l.span));
         }
         lines
@@ -99,13 +95,7 @@ impl AstBuilder {
                 _ => {}
             }
         }
-        Some(Procedure {
-            name: name?,
-            parameters,
-            around,
-            about,
-            block: self.block(parts),
-        })
+        Some(Procedure { name: name?, parameters, around, about, block: self.block(parts) })
     }
 
     fn guard<'i>(&mut self, mut parts: impl Iterator<Item = Pair<'i, Rule>>) -> Option<Guard> {

@@ -10,10 +10,7 @@ pub struct SameText(pub String);
 
 impl Loader for SameText {
     fn template(&self, name: &str) -> Result<SourceText, LoaderError> {
-        Ok(SourceText {
-            name: name.to_owned(),
-            text: self.0.clone(),
-        })
+        Ok(SourceText { name: name.to_owned(), text: self.0.clone() })
     }
 
     fn import(&self, path: &str, _: &str) -> Result<SourceText, LoaderError> {
@@ -23,10 +20,7 @@ impl Loader for SameText {
 
 /// Parses, checks, formats and renders a text.
 pub fn exercise(text: &str) {
-    let source = SourceText {
-        name: "any.etcdrb".to_owned(),
-        text: text.to_owned(),
-    };
+    let source = SourceText { name: "any.etcdrb".to_owned(), text: text.to_owned() };
     if let Err(problems) = check(source, &SameText(text.to_owned())) {
         assert!(!problems.is_empty());
         let handler = miette::NarratableReportHandler::new();

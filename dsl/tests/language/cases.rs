@@ -45,10 +45,7 @@ fn cases() -> Vec<Case> {
             });
         }
         let is_runbook = path.extension().is_some_and(|e| e == "etcdrb");
-        is_runbook.then(|| Case {
-            expected: path.with_extension("txt"),
-            runbook: path,
-        })
+        is_runbook.then(|| Case { expected: path.with_extension("txt"), runbook: path })
     });
     cases.collect()
 }
@@ -89,11 +86,7 @@ fn diagnostics_match_the_golden_files() {
 
 #[test]
 fn every_code_has_a_case() {
-    let found: Vec<Code> = cases()
-        .iter()
-        .flat_map(diagnostics)
-        .map(|d| d.code())
-        .collect();
+    let found: Vec<Code> = cases().iter().flat_map(diagnostics).map(|d| d.code()).collect();
     let missing: Vec<&str> = CODES
         .iter()
         // The first needs a huge file, the second a bug in the formatter.
@@ -120,10 +113,7 @@ fn messages_start_in_lower_case_and_have_no_period() {
 
 #[test]
 fn refuses_a_file_that_is_too_large() {
-    let source = SourceText {
-        name: "large".to_owned(),
-        text: "#".repeat(5 << 20),
-    };
+    let source = SourceText { name: "large".to_owned(), text: "#".repeat(5 << 20) };
     let found = check(source, &DirectoryLoader(PathBuf::new())).unwrap_err();
     assert_eq!(found[0].code(), Code::TooLarge);
 }

@@ -44,10 +44,7 @@ impl Loader for DirectoryLoader {
         let folder = Path::new(from).parent().unwrap_or(Path::new(""));
         let imported = folder.join(path);
         match std::fs::read_to_string(self.0.join(&imported)) {
-            Ok(text) => Ok(SourceText {
-                name: imported.display().to_string(),
-                text,
-            }),
+            Ok(text) => Ok(SourceText { name: imported.display().to_string(), text }),
             Err(_) => Err(LoaderError::NotFound {
                 looked_in: vec![".".to_owned(), "the shipped runbooks".to_owned()],
             }),

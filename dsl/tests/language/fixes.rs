@@ -82,27 +82,19 @@ const MISTAKES: &[(&str, &str, &str)] = &[
 
 fn errors(lines: &str) -> Vec<Diagnostic> {
     let lines = lines.replace("STEP", "step \"A\" on members");
-    let target = if lines.contains("members") {
-        "target members = group(etcd)"
-    } else {
-        ""
-    };
+    let target = if lines.contains("members") { "target members = group(etcd)" } else { "" };
     let source = SourceText {
         name: "own.etcdrb".to_owned(),
         text: format!("runbook own {{\nabout \"A test.\"\nedition 1\n{target}\n{lines}\n}}\n"),
     };
     let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks");
-    check(source, &DirectoryLoader(shipped))
-        .err()
-        .unwrap_or_default()
+    check(source, &DirectoryLoader(shipped)).err().unwrap_or_default()
 }
 
 #[test]
 fn the_help_names_a_fix_that_passes() {
     let describe = |errors: &[Diagnostic]| {
-        let each = errors
-            .iter()
-            .map(|error| (error.message(), error.help_text()));
+        let each = errors.iter().map(|error| (error.message(), error.help_text()));
         format!("{:?}", each.collect::<Vec<_>>())
     };
     let mut failures = Vec::new();

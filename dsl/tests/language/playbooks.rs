@@ -13,25 +13,15 @@ impl Loader for PlaybookLoader {
     fn template(&self, name: &str) -> Result<SourceText, LoaderError> {
         let path = self.0.join("templates").join(name);
         match std::fs::read_to_string(&path) {
-            Ok(text) => Ok(SourceText {
-                name: name.to_owned(),
-                text,
-            }),
-            Err(_) => Err(LoaderError::NotFound {
-                looked_in: vec!["templates".to_owned()],
-            }),
+            Ok(text) => Ok(SourceText { name: name.to_owned(), text }),
+            Err(_) => Err(LoaderError::NotFound { looked_in: vec!["templates".to_owned()] }),
         }
     }
 
     fn import(&self, path: &str, _: &str) -> Result<SourceText, LoaderError> {
         match std::fs::read_to_string(self.0.join(path)) {
-            Ok(text) => Ok(SourceText {
-                name: path.to_owned(),
-                text,
-            }),
-            Err(_) => Err(LoaderError::NotFound {
-                looked_in: vec!["playbooks".to_owned()],
-            }),
+            Ok(text) => Ok(SourceText { name: path.to_owned(), text }),
+            Err(_) => Err(LoaderError::NotFound { looked_in: vec!["playbooks".to_owned()] }),
         }
     }
 }

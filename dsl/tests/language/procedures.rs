@@ -16,9 +16,7 @@ struct NoFiles;
 
 impl Loader for NoFiles {
     fn template(&self, _: &str) -> Result<SourceText, LoaderError> {
-        Err(LoaderError::NotFound {
-            looked_in: Vec::new(),
-        })
+        Err(LoaderError::NotFound { looked_in: Vec::new() })
     }
 
     fn import(&self, path: &str, _: &str) -> Result<SourceText, LoaderError> {
@@ -48,10 +46,7 @@ fn check_text(
     text: &str,
     loader: &dyn Loader,
 ) -> Result<(CheckedRunbook, Vec<Diagnostic>), Vec<Diagnostic>> {
-    let source = SourceText {
-        name: "own.etcdrb".to_owned(),
-        text: text.to_owned(),
-    };
+    let source = SourceText { name: "own.etcdrb".to_owned(), text: text.to_owned() };
     check(source, loader)
 }
 
@@ -78,10 +73,8 @@ fn count_items(items: &[Item]) -> usize {
 #[test]
 fn limits_the_number_of_imports() {
     let loader = EndlessImports(Cell::new(0));
-    let text = format!(
-        "import \"first.etcdrb\"\n\n{}",
-        runbook_with("  prove(members)\n  prove(apis)\n")
-    );
+    let text =
+        format!("import \"first.etcdrb\"\n\n{}", runbook_with("  prove(members)\n  prove(apis)\n"));
     let problems = check_text(&text, &loader).unwrap_err();
     let found = problems.iter().any(|d| d.code() == Code::TooManyItems);
     assert!(found, "{problems:#?}");
@@ -111,14 +104,9 @@ impl Loader for LargeFiles {
 #[test]
 fn limits_the_total_size() {
     let text = |files: usize| {
-        let imports: String = (0..files)
-            .map(|n| format!("import \"f{n}.etcdrb\"\n"))
-            .collect();
+        let imports: String = (0..files).map(|n| format!("import \"f{n}.etcdrb\"\n")).collect();
         let calls: String = (0..files).map(|n| format!("  f{n}(members)\n")).collect();
-        format!(
-            "{imports}\n{}",
-            runbook_with(&format!("{calls}  f0(apis)\n"))
-        )
+        format!("{imports}\n{}", runbook_with(&format!("{calls}  f0(apis)\n")))
     };
     assert!(check_text(&text(3), &LargeFiles).is_ok());
     let problems = check_text(&text(4), &LargeFiles).unwrap_err();
@@ -131,11 +119,7 @@ fn limits_the_total_size() {
 fn handles_thousands_of_procedures() {
     let mut text = runbook_with("  p0(members)\n  p0(apis)\n");
     for n in 0..5_000 {
-        let _ = write!(
-            text,
-            "procedure p{n}(a: target) {{\n  p{}(a)\n  nobody(a)\n}}\n",
-            n + 1
-        );
+        let _ = write!(text, "procedure p{n}(a: target) {{\n  p{}(a)\n  nobody(a)\n}}\n", n + 1);
     }
     let problems = check_text(&text, &NoFiles).unwrap_err();
     // The 100 that are shown, and a note that there are more.
@@ -150,22 +134,14 @@ fn plain_words_are_not_replaced() {
         runbook_with("  restart(apis, members)\n")
     );
     let (runbook, _) = check_text(&text, &NoFiles).unwrap();
-    let [Item::ProcedureCall { items, .. }] = runbook.body() else {
-        panic!("one call")
-    };
-    let [Item::Step(restart), Item::Step(look)] = items.as_slice() else {
-        panic!("two steps")
-    };
+    let [Item::ProcedureCall { items, .. }] = runbook.body() else { panic!("one call") };
+    let [Item::Step(restart), Item::Step(look)] = items.as_slice() else { panic!("two steps") };
     let name = |text: &str| Expr::Name(text.to_owned());
     assert_eq!(restart.on.value, name("apis"));
     assert_eq!(restart.calls[0].arguments["name"].value, name("etcd"));
     assert_eq!(restart.calls[1].arguments["state"].value, name("running"));
-    let Expr::Call(_, chosen) = &look.on.value else {
-        panic!("a function")
-    };
-    let Expr::Binary(_, group, union) = &chosen[0].value else {
-        panic!("a union")
-    };
+    let Expr::Call(_, chosen) = &look.on.value else { panic!("a function") };
+    let Expr::Binary(_, group, union) = &chosen[0].value else { panic!("a union") };
     assert!(matches!(&group.value, Expr::Call(_, of) if of[0].value == name("etcd")));
     assert_eq!(union.value, name("members"));
 }
@@ -178,24 +154,14 @@ fn parameters_are_replaced_in_one_pass() {
         runbook_with("  one(members, apis)\n")
     );
     let (runbook, _) = check_text(&text, &NoFiles).unwrap();
-    let [Item::ProcedureCall { items, .. }] = runbook.body() else {
-        panic!("one call")
-    };
-    let [Item::ProcedureCall { items, .. }] = items.as_slice() else {
-        panic!("a call in it")
-    };
+    let [Item::ProcedureCall { items, .. }] = runbook.body() else { panic!("one call") };
+    let [Item::ProcedureCall { items, .. }] = items.as_slice() else { panic!("a call in it") };
     let [Item::Ensure(writable), Item::Ensure(reachable)] = items.as_slice() else {
         panic!("two lines")
     };
     let name = |text: &str| Expr::Name(text.to_owned());
-    assert_eq!(
-        writable.built_ins().next().unwrap().arguments["members"].value,
-        name("apis")
-    );
-    assert_eq!(
-        reachable.built_ins().next().unwrap().arguments["hosts"].value,
-        name("members")
-    );
+    assert_eq!(writable.built_ins().next().unwrap().arguments["members"].value, name("apis"));
+    assert_eq!(reachable.built_ins().next().unwrap().arguments["hosts"].value, name("members"));
 }
 
 const ARGUMENTS: [&str; 5] = ["a", "b", "a union b", "first(b)", "a except a union b"];

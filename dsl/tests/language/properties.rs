@@ -187,31 +187,15 @@ fn handles_deep_nesting() {
         "(".repeat(100_000),
         "{".repeat(100_000),
         "[".repeat(50_000) + &"]".repeat(50_000),
-        format!(
-            "runbook x {{ let a = {}1{} }}",
-            "(".repeat(5_000),
-            ")".repeat(5_000)
-        ),
+        format!("runbook x {{ let a = {}1{} }}", "(".repeat(5_000), ")".repeat(5_000)),
         format!("runbook x {{ let a = {}1 }}", "not ".repeat(100_000)),
         format!("runbook x {{ let a = 1{} }}", " + 1".repeat(100_000)),
         format!("runbook x {{ let a = x{} }}", ".y".repeat(100_000)),
         format!("runbook x {{ confirm \"{{a{}}}\" }}", ".y".repeat(100_000)),
         format!("runbook x {{ {} }}", "outage \"a\" { ".repeat(30)),
-        format!(
-            "runbook x {{\n{}{}\n}}",
-            "outage \"a\" {\n".repeat(30),
-            "}\n".repeat(30)
-        ),
-        format!(
-            "runbook x {{\n{}{}\n}}",
-            "step a {\n".repeat(30),
-            "}\n".repeat(30)
-        ),
-        format!(
-            "runbook x {{\n param p: {}int{}\n}}",
-            "list(".repeat(30),
-            ")".repeat(30)
-        ),
+        format!("runbook x {{\n{}{}\n}}", "outage \"a\" {\n".repeat(30), "}\n".repeat(30)),
+        format!("runbook x {{\n{}{}\n}}", "step a {\n".repeat(30), "}\n".repeat(30)),
+        format!("runbook x {{\n param p: {}int{}\n}}", "list(".repeat(30), ")".repeat(30)),
         "\"".repeat(100_000),
         "#\n".repeat(100_000),
         "runbook x {\n".to_owned() + &"nonsense here\n".repeat(20_000) + "}\n",
@@ -231,10 +215,7 @@ fn accepts_crlf_and_byte_order_marks() {
 #[test]
 fn generated_runbooks_are_valid_and_formatted() {
     let text = common::generate_runbook(20);
-    let source = SourceText {
-        name: "generated".to_owned(),
-        text: text.clone(),
-    };
+    let source = SourceText { name: "generated".to_owned(), text: text.clone() };
     let (runbook, warnings) = check(source, &SameText(String::new())).unwrap();
     assert!(warnings.is_empty());
     assert_eq!(runbook.body().len(), 20);

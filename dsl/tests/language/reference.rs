@@ -20,10 +20,7 @@ impl Loader for ShippedFiles {
             path: path.display().to_string(),
             reason: e.to_string(),
         })?;
-        Ok(SourceText {
-            name: name.to_owned(),
-            text,
-        })
+        Ok(SourceText { name: name.to_owned(), text })
     }
 
     fn import(&self, path: &str, _: &str) -> Result<SourceText, LoaderError> {
@@ -36,10 +33,7 @@ fn root() -> PathBuf {
 }
 
 pub fn problems(text: &str) -> Vec<Diagnostic> {
-    let source = SourceText {
-        name: "example.etcdrb".to_owned(),
-        text: text.to_owned(),
-    };
+    let source = SourceText { name: "example.etcdrb".to_owned(), text: text.to_owned() };
     match check_file(source, &ShippedFiles) {
         Ok((_, warnings)) => warnings,
         Err(problems) => problems,
@@ -54,9 +48,7 @@ fn examples_in_the_docs_are_valid_and_formatted() {
         "docs/guides/write-runbooks.md",
         "docs/guides/test-runbooks.md",
     ];
-    let page = pages
-        .map(|page| std::fs::read_to_string(root().join(page)).unwrap())
-        .concat();
+    let page = pages.map(|page| std::fs::read_to_string(root().join(page)).unwrap()).concat();
     let mut examples = Vec::new();
     for block in page.split("```etcdrb\n").skip(1) {
         let (text, _) = block.split_once("```").unwrap();
@@ -124,13 +116,10 @@ fn assert_valid(example: &str, place: Place) {
 /// The grammar in the docs also has the words of tests, which the parser reads as names.
 #[test]
 fn explains_every_word_of_the_grammar() {
-    let (_, documented) = include_str!("../../../docs/reference/language.md")
-        .split_once("```ebnf")
-        .unwrap();
-    let grammars = [
-        include_str!("../../src/grammar.pest"),
-        documented.split_once("```").unwrap().0,
-    ];
+    let (_, documented) =
+        include_str!("../../../docs/reference/language.md").split_once("```ebnf").unwrap();
+    let grammars =
+        [include_str!("../../src/grammar.pest"), documented.split_once("```").unwrap().0];
     let rules = grammars.concat().replace(r"\\", "").replace(r#"\""#, "");
     // Single letters only speed up the parser, and rules with digits list units.
     let lines = rules.lines().filter(|line| !line.contains("ASCII_DIGIT"));
@@ -147,10 +136,7 @@ fn explains_every_word_of_the_grammar() {
     words.retain(|word| {
         explain(word).is_none_or(|text| !text.contains(word) || text.starts_with("Ansible"))
     });
-    assert!(
-        words.is_empty(),
-        "add these to catalogue/keywords.rs: {words:?}"
-    );
+    assert!(words.is_empty(), "add these to catalogue/keywords.rs: {words:?}");
 }
 
 #[test]
@@ -165,11 +151,7 @@ fn the_documented_grammar_has_every_keyword() {
 #[test]
 fn explanations_list_what_the_catalogue_has() {
     let lists = |code: &str, word: &str| explain(code).unwrap().contains(&format!("`{word}`"));
-    assert!(
-        Place::Runbook
-            .keywords()
-            .all(|e| lists("unknown_statement", e.name))
-    );
+    assert!(Place::Runbook.keywords().all(|e| lists("unknown_statement", e.name)));
     assert!(TYPES.iter().all(|e| lists("unknown_type", e.name)));
     assert!(FUNCTIONS.iter().all(|e| lists("unknown_function", e.name)));
 }
@@ -184,10 +166,7 @@ fn the_overview_lists_every_word() {
         .map(str::trim)
         .collect();
     assert!(listed.iter().all(|word| explain(word).is_some()));
-    let names = KEYWORDS
-        .iter()
-        .map(|e| e.name)
-        .chain(VERBS.iter().map(|e| e.name));
+    let names = KEYWORDS.iter().map(|e| e.name).chain(VERBS.iter().map(|e| e.name));
     for name in names.chain(GUARDS.iter().map(|e| e.name)) {
         assert!(listed.contains(&name), "{name}");
     }
@@ -250,9 +229,7 @@ fn catalogue_examples_are_valid() {
         }
         let mut lines: Vec<&str> = text.lines().collect();
         let name = example.split([' ', ':']).nth(1).unwrap_or_default();
-        let declares = ["param", "target", "let"]
-            .iter()
-            .any(|k| example.starts_with(k));
+        let declares = ["param", "target", "let"].iter().any(|k| example.starts_with(k));
         if declares {
             let own = example.lines().next().unwrap();
             lines.retain(|l| l.trim() == own || l.trim().split([' ', ':']).nth(1) != Some(name));
@@ -279,11 +256,7 @@ fn explains_every_word_and_code() {
         assert!(text.ends_with('\n'), "{text}");
     }
     assert!(explain("quorum-save").is_none());
-    assert!(
-        explain("unknown_verb")
-            .unwrap()
-            .contains("begins with a verb")
-    );
+    assert!(explain("unknown_verb").unwrap().contains("begins with a verb"));
     assert!(explain("verbs").unwrap().contains("trial-restore"));
 }
 

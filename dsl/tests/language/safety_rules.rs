@@ -17,9 +17,7 @@ use runbook_dsl::explain;
 
 /// The runbooks in a directory of `tests`.
 fn runbooks_in(name: &str) -> Vec<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests")
-        .join(name);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(name);
     let mut files: Vec<_> = std::fs::read_dir(root)
         .unwrap()
         .map(|f| f.unwrap().path())
@@ -87,30 +85,13 @@ fn each_rule_has_a_runbook_that_violates_only_this_rule() {
     for file in runbooks_in("breaks") {
         let found = diagnostics(&file);
         let codes: BTreeSet<_> = found.iter().map(|d| d.code()).collect();
-        let name = file
-            .file_stem()
-            .unwrap()
-            .to_str()
-            .unwrap()
-            .replace('-', "_");
+        let name = file.file_stem().unwrap().to_str().unwrap().replace('-', "_");
         let names: Vec<_> = codes.iter().map(|c| c.as_str()).collect();
-        assert_eq!(
-            names,
-            [format!("runbook::check::{name}")],
-            "{}",
-            file.display()
-        );
-        assert!(
-            found.iter().all(|d| d.help_text().is_some()),
-            "{name} has no help"
-        );
+        assert_eq!(names, [format!("runbook::check::{name}")], "{}", file.display());
+        assert!(found.iter().all(|d| d.help_text().is_some()), "{name} has no help");
         violated.extend(codes);
     }
-    let rules: BTreeSet<_> = CODES
-        .iter()
-        .map(|c| c.code)
-        .filter(|c| is_safety_rule(*c))
-        .collect();
+    let rules: BTreeSet<_> = CODES.iter().map(|c| c.code).filter(|c| is_safety_rule(*c)).collect();
     assert_eq!(violated, rules);
     for code in rules {
         let explanation = explain(code.as_str()).expect("explained");
@@ -126,23 +107,13 @@ fn refuses_the_mistakes_of_the_original_text() {
     assert!(files.len() >= 7);
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
-        let expected = text
-            .lines()
-            .next()
-            .unwrap()
-            .strip_prefix("# refused: ")
-            .unwrap();
+        let expected = text.lines().next().unwrap().strip_prefix("# refused: ").unwrap();
         let expected: BTreeSet<_> = expected.split_whitespace().map(str::to_owned).collect();
         let errors = diagnostics(&file);
         let found: BTreeSet<_> = errors
             .iter()
             .filter(|d| d.severity() == Severity::Error)
-            .map(|d| {
-                d.code()
-                    .as_str()
-                    .trim_start_matches("runbook::check::")
-                    .to_owned()
-            })
+            .map(|d| d.code().as_str().trim_start_matches("runbook::check::").to_owned())
             .collect();
         assert!(!found.is_empty());
         assert_eq!(found, expected, "{}", file.display());

@@ -41,11 +41,7 @@ const VALUES: [&str; 16] = [
 ];
 
 fn places_in(program: &str) -> Vec<Result<Place, Refusal>> {
-    let span = Span {
-        source: 0,
-        start: 0,
-        end: 0,
-    };
+    let span = Span { source: 0, start: 0, end: 0 };
     let value = TextPart::Expr(Node::new(Expr::Name("x".to_owned()), span));
     let texts = program.split(HOLE);
     let parts = texts.flat_map(|text| [value.clone(), TextPart::Literal(text.to_owned())]);
@@ -75,9 +71,7 @@ fn with_references(program: &str, places: &[Place]) -> String {
     let references = places.iter().map(|place| place.quoting.reference("V"));
     let references = references.chain([String::new()]);
     let parts = program.split(HOLE).zip(references);
-    parts
-        .map(|(text, after)| text.to_owned() + &after)
-        .collect()
+    parts.map(|(text, after)| text.to_owned() + &after).collect()
 }
 
 /// Runs the program with every value that is allowed in it, and returns how many were.
@@ -91,11 +85,7 @@ fn assert_arrives(program: &str) -> usize {
         let plain = plain.unwrap_or_else(|| panic!("{shell:?} fails:\n{program}"));
         for value in &values {
             let expected = Some(plain.replace(WORD, value));
-            assert_eq!(
-                run(shell, &text, value),
-                expected,
-                "{shell:?} {value:?}:\n{text}"
-            );
+            assert_eq!(run(shell, &text, value), expected, "{shell:?} {value:?}:\n{text}");
         }
     }
     values.len()
@@ -262,12 +252,8 @@ fn programs() -> impl Strategy<Value = String> {
         });
         let substitution = inside(&["$( @printf .)"], program.clone()).boxed();
         let text = || one_of(&["§", "§", "'", "#", ")", " ", "\\\\", "\\$", "$u.", "$((1))"]);
-        let quoted = several(prop_oneof![
-            text(),
-            one_of(&["\\\""]),
-            substitution.clone(),
-            backticks
-        ]);
+        let quoted =
+            several(prop_oneof![text(), one_of(&["\\\""]), substitution.clone(), backticks]);
         let quoted = inside(&["\"@\"", "\"${u:-\"@\"}\"", "${u:-\"@\"}"], quoted);
         let line = several(prop_oneof![text(), one_of(&["\""]), substitution]);
         // A delimiter that no document inside has.

@@ -17,17 +17,9 @@ use crate::temporary_file::temporary_dir;
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     #[error("cannot {doing} `{}`: {source}", path.display())]
-    File {
-        doing: &'static str,
-        path: PathBuf,
-        source: io::Error,
-    },
+    File { doing: &'static str, path: PathBuf, source: io::Error },
     #[error("cannot unpack `{}` in `{}`: {source}", path.display(), dir.display())]
-    Unpack {
-        path: PathBuf,
-        dir: PathBuf,
-        source: io::Error,
-    },
+    Unpack { path: PathBuf, dir: PathBuf, source: io::Error },
     #[error(transparent)]
     Search(#[from] SearchError),
     #[error("cannot read `{}`: {source}", path.display())]
@@ -47,45 +39,23 @@ pub enum BackupError {
     #[error(transparent)]
     Silent(#[from] Silence),
     #[error("the server of `{}` {what} conditional writes (`{header}`), which keep a backup from being overwritten", url.display())]
-    NoConditions {
-        url: PathBuf,
-        what: &'static str,
-        header: &'static str,
-    },
+    NoConditions { url: PathBuf, what: &'static str, header: &'static str },
     #[error("the value of {setting} is invalid")]
-    InvalidSetting {
-        setting: &'static str,
-        help: &'static str,
-    },
+    InvalidSetting { setting: &'static str, help: &'static str },
     #[error("{risk}; `{setting}` may be set in {vault}")]
-    UnreadSetting {
-        setting: &'static str,
-        risk: String,
-        vault: String,
-    },
+    UnreadSetting { setting: &'static str, risk: String, vault: String },
     #[error("the backup wouldn't be encrypted: `{0}` is set, but `backup_recipients` isn't")]
     MisspelledRecipients(String),
     #[error("the last backup is {protection}, but this one wouldn't be: `{setting}` isn't set")]
-    LessProtection {
-        setting: &'static str,
-        protection: &'static str,
-    },
+    LessProtection { setting: &'static str, protection: &'static str },
     #[error("line {line} of `{}` is neither `[profile]` nor `name = value`", path.display())]
     InvalidProfile { path: PathBuf, line: usize },
     #[error("AWS' files have no profile `{0}`")]
     NoProfile(String),
     #[error("the AWS profile `{profile}` logs in with `{setting}`, but {why}")]
-    ProfileLogin {
-        profile: String,
-        setting: String,
-        why: String,
-    },
+    ProfileLogin { profile: String, setting: String, why: String },
     #[error("`{}` has {} free, but the snapshot needs {}", dir.display(), bytes(*free), bytes(*needed))]
-    NoRoom {
-        dir: PathBuf,
-        needed: u64,
-        free: u64,
-    },
+    NoRoom { dir: PathBuf, needed: u64, free: u64 },
     #[error("`{}` isn't a snapshot: its content goes on after {}, which is far more than its start declares", path.display(), bytes(*limit))]
     TooLarge { path: PathBuf, limit: u64 },
     #[error("there are no credentials for `{}`", url.display())]
@@ -113,11 +83,7 @@ pub enum BackupError {
     )]
     LaggingMember { member: String },
     #[error("line {line} of `{}` isn't an allowed signer: {why}", path.display())]
-    InvalidSigner {
-        path: PathBuf,
-        line: usize,
-        why: &'static str,
-    },
+    InvalidSigner { path: PathBuf, line: usize, why: &'static str },
     #[error("`{}` allows the key in `{}` only at other times, so a backup from now would be refused", signers.display(), key.display())]
     ExpiredSigner { key: PathBuf, signers: PathBuf },
     #[error("`{}` requires signed backups, and there is no key to sign with", .0.display())]
@@ -132,33 +98,17 @@ pub enum BackupError {
     #[error("there is no backup store `{}`", .0.display())]
     NoStore(PathBuf),
     #[error("`{}` would be on the wrong disk: `{}` lists `{}`, but nothing is mounted there", dir.display(), defined_in.display(), point.display())]
-    NotMounted {
-        dir: PathBuf,
-        point: PathBuf,
-        defined_in: PathBuf,
-    },
+    NotMounted { dir: PathBuf, point: PathBuf, defined_in: PathBuf },
     #[error("there is no {which} in `{}`", store.display())]
     NotFound { which: String, store: PathBuf },
     #[error(transparent)]
     MissingRevision(Box<MissingRevision>),
     #[error("no {which} in `{}` can be restored: {}", store.display(), reasons.join("; "))]
-    AllUnusable {
-        which: String,
-        store: PathBuf,
-        reasons: Vec<String>,
-    },
+    AllUnusable { which: String, store: PathBuf, reasons: Vec<String> },
     #[error("`{}` has backups of another cluster: `{id}` is of {other}, not of {wanted}", store.display())]
-    OtherCluster {
-        store: PathBuf,
-        id: String,
-        other: String,
-        wanted: String,
-    },
+    OtherCluster { store: PathBuf, id: String, other: String, wanted: String },
     #[error("`{}` has backups of several clusters, and nothing shows which one this is; their last backups are {}", store.display(), choices.join(" and "))]
-    SeveralClusters {
-        store: PathBuf,
-        choices: Vec<String>,
-    },
+    SeveralClusters { store: PathBuf, choices: Vec<String> },
     #[error("there is no timeline `{0}`")]
     NoTimeline(String),
     #[error("timeline `{0}` has this cluster's latest backup")]
@@ -171,11 +121,7 @@ pub enum BackupError {
 
 impl BackupError {
     pub(crate) fn file(doing: &'static str, path: &Path, source: io::Error) -> Self {
-        Self::File {
-            doing,
-            path: path.to_owned(),
-            source,
-        }
+        Self::File { doing, path: path.to_owned(), source }
     }
 
     pub(crate) fn source(path: &Path, source: io::Error) -> Self {
@@ -206,11 +152,7 @@ impl BackupError {
     pub(crate) fn about_backup(&self, id: &str, what: &str) -> Option<Self> {
         let (why, doubt) = match self {
             Self::File { source, .. } => (format!("{what} can't be read: {source}"), None),
-            Self::Bucket {
-                code: Some(code),
-                why,
-                ..
-            } => match code.as_str() {
+            Self::Bucket { code: Some(code), why, .. } => match code.as_str() {
                 "InvalidObjectState" | "BlobArchived" => {
                     ("it is archived".to_owned(), Some(Doubt::Archived))
                 }

@@ -21,26 +21,17 @@ fn serialize_rounded<S: serde::Serializer>(value: &f64, serializer: S) -> Result
 
 impl SizeRange {
     pub(crate) fn exact(bytes: f64) -> SizeRange {
-        SizeRange {
-            low: bytes,
-            high: bytes,
-        }
+        SizeRange { low: bytes, high: bytes }
     }
 
     fn map(self, f: impl Fn(f64) -> f64) -> SizeRange {
         // Pages fill up in steps, so larger values may pack better.
         let (a, b) = (f(self.low), f(self.high));
-        SizeRange {
-            low: a.min(b),
-            high: a.max(b),
-        }
+        SizeRange { low: a.min(b), high: a.max(b) }
     }
 
     fn plus(self, other: SizeRange) -> SizeRange {
-        SizeRange {
-            low: self.low + other.low,
-            high: self.high + other.high,
-        }
+        SizeRange { low: self.low + other.low, high: self.high + other.high }
     }
 }
 
@@ -92,15 +83,10 @@ pub struct Estimate {
 /// If no objects were given, or a number is out of etcd's range.
 pub fn estimate(workload: &Workload) -> Result<Estimate, WorkloadError> {
     workload.check()?;
-    let rows: Vec<KindEstimate> = workload
-        .kinds
-        .iter()
-        .map(|kind| estimate_kind(kind, workload.retention_s))
-        .collect();
+    let rows: Vec<KindEstimate> =
+        workload.kinds.iter().map(|kind| estimate_kind(kind, workload.retention_s)).collect();
     let sum = |size: fn(&KindEstimate) -> SizeRange| {
-        rows.iter()
-            .map(size)
-            .fold(SizeRange::default(), SizeRange::plus)
+        rows.iter().map(size).fold(SizeRange::default(), SizeRange::plus)
     };
     let (live, history) = (sum(|r| r.live), sum(|r| r.history));
     let changes = rows.iter().any(|row| row.history_records > 0);
@@ -166,11 +152,7 @@ mod tests {
     use crate::workload::{ObjectKind, Workload, WorkloadError};
 
     fn workload(kinds: Vec<ObjectKind>) -> Workload {
-        Workload {
-            kinds,
-            retention_s: 600.0,
-            current_size: None,
-        }
+        Workload { kinds, retention_s: 600.0, current_size: None }
     }
 
     fn kubernetes(name: &str, objects: u64) -> ObjectKind {

@@ -37,9 +37,8 @@ pub(crate) struct Packing {
 
 impl Packing {
     pub(crate) fn new(entry_bytes: f64) -> Packing {
-        let entries = ((PAGE_BYTES * FILL_RATIO - PAGE_HEADER_BYTES) / entry_bytes)
-            .floor()
-            .max(MIN_ENTRIES);
+        let entries =
+            ((PAGE_BYTES * FILL_RATIO - PAGE_HEADER_BYTES) / entry_bytes).floor().max(MIN_ENTRIES);
         let pages = ((PAGE_HEADER_BYTES + entries * entry_bytes) / PAGE_BYTES).ceil();
         Packing { entries, pages }
     }
@@ -54,11 +53,7 @@ impl Packing {
     /// random changes and compactions: 1.14 with two entries per page, 1.19 with three, 1.55 with
     /// five, 1.80 with ten or more. Entries that fill whole pages leave no gaps.
     pub(crate) fn fragmentation_factor(self) -> f64 {
-        if self.pages > 1.0 {
-            1.05
-        } else {
-            (1.15 + 0.13 * (self.entries - MIN_ENTRIES)).min(1.8)
-        }
+        if self.pages > 1.0 { 1.05 } else { (1.15 + 0.13 * (self.entries - MIN_ENTRIES)).min(1.8) }
     }
 
     /// Ratio of the maximum file size to the bytes in use: pages that a compaction rewrites are
@@ -84,11 +79,7 @@ mod tests {
             (8000.0, 2.0, 4.0),
         ] {
             let packing = Packing::new(record_bytes(63.0, value));
-            assert_eq!(
-                (packing.entries, packing.pages),
-                (entries, pages),
-                "{value}"
-            );
+            assert_eq!((packing.entries, packing.pages), (entries, pages), "{value}");
         }
     }
 }

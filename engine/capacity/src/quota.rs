@@ -27,10 +27,7 @@ pub(crate) fn quota_for(bytes: u64) -> Quota {
     while !fits(quota) && quota < MAX_QUOTA {
         quota *= 2;
     }
-    Quota {
-        bytes: quota,
-        fits: fits(quota),
-    }
+    Quota { bytes: quota, fits: fits(quota) }
 }
 
 #[cfg(test)]

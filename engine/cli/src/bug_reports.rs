@@ -23,10 +23,7 @@ pub fn start_log() {
         return;
     };
     // `RUST_LOG` takes these words.
-    if ["1", "true", "info", "debug", "trace"]
-        .iter()
-        .any(|level| path == *level)
-    {
+    if ["1", "true", "info", "debug", "trace"].iter().any(|level| path == *level) {
         let path = path.to_string_lossy();
         eprintln!("warning: RUNBOOK_LOG names a file, not a level, so the log goes to `./{path}`");
     }
@@ -55,11 +52,7 @@ pub fn start_log() {
 }
 
 fn open_private(path: &Path) -> io::Result<File> {
-    let file = OpenOptions::new()
-        .append(true)
-        .create(true)
-        .mode(ONLY_OWNER)
-        .open(path)?;
+    let file = OpenOptions::new().append(true).create(true).mode(ONLY_OWNER).open(path)?;
 
     // The file may have been there before. A terminal or a pipe keeps its mode.
     if file.metadata()?.is_file() {

@@ -124,33 +124,27 @@ fn parse(environment: &Environment) -> Result<Cli, u8> {
     if let Ok(matches) = &matches {
         tracing::debug!(name = matches.subcommand_name(), "command");
     }
-    matches
-        .and_then(|matches| Cli::from_arg_matches(&matches))
-        .map_err(|error| {
-            if error.kind() == ErrorKind::DisplayHelp
-                && let Some(text) = help::own_text(&words, environment)
-            {
-                return print(&text).map_or_else(|failure| failure.code, |()| exit::OK);
-            }
-            let tip = help::suggest(&error, &words, environment);
-            if error.use_stderr() && asks_for_json_lines(&words) {
-                let text = error.to_string();
-                // The first paragraph may go on with the names of the missing arguments.
-                let lines = text.lines().take_while(|line| !line.is_empty());
-                let message = lines.map(str::trim).collect::<Vec<_>>().join(" ");
-                exit_line::enable();
-                exit_line::note_error(message.replacen("error: ", "", 1), tip.clone());
-            }
-            match tip {
-                Some(tip) => eprintln!("error: {}", runbook_text::url::mask_passwords(&tip)),
-                None => drop(error.print()),
-            }
-            if error.use_stderr() {
-                exit::USAGE
-            } else {
-                exit::OK
-            }
-        })
+    matches.and_then(|matches| Cli::from_arg_matches(&matches)).map_err(|error| {
+        if error.kind() == ErrorKind::DisplayHelp
+            && let Some(text) = help::own_text(&words, environment)
+        {
+            return print(&text).map_or_else(|failure| failure.code, |()| exit::OK);
+        }
+        let tip = help::suggest(&error, &words, environment);
+        if error.use_stderr() && asks_for_json_lines(&words) {
+            let text = error.to_string();
+            // The first paragraph may go on with the names of the missing arguments.
+            let lines = text.lines().take_while(|line| !line.is_empty());
+            let message = lines.map(str::trim).collect::<Vec<_>>().join(" ");
+            exit_line::enable();
+            exit_line::note_error(message.replacen("error: ", "", 1), tip.clone());
+        }
+        match tip {
+            Some(tip) => eprintln!("error: {}", runbook_text::url::mask_passwords(&tip)),
+            None => drop(error.print()),
+        }
+        if error.use_stderr() { exit::USAGE } else { exit::OK }
+    })
 }
 
 /// For a command line that can't be parsed.

@@ -23,17 +23,12 @@ pub fn explain(word: &str) -> Option<String> {
             move |(names, _): &&Entry| *topic == word || names.split(", ").any(|name| name == word);
         entries.iter().filter(is_meant)
     });
-    let text: String = entries
-        .map(|(names, meaning)| entry(names, meaning))
-        .collect();
+    let text: String = entries.map(|(names, meaning)| entry(names, meaning)).collect();
     (!text.is_empty()).then_some(text)
 }
 
 pub fn entry(heading: &str, meaning: &str) -> String {
-    format!(
-        "{heading}\n{}\n",
-        wrap(&format!("    {meaning}"), 80, "    ")
-    )
+    format!("{heading}\n{}\n", wrap(&format!("    {meaning}"), 80, "    "))
 }
 
 /// The end of `runbook explain` without a word.
@@ -47,10 +42,7 @@ pub fn overview() -> String {
 
 const INVENTORY_VARIABLES: &[Entry] = &[
     ("etcd_name", "The member's name. Default: the host's name."),
-    (
-        "etcd_cluster",
-        "The cluster's name. Default: the group's name.",
-    ),
+    ("etcd_cluster", "The cluster's name. Default: the group's name."),
     (
         "etcd_learner",
         "`true` keeps the member a learner: it gets all data, but no vote. Default: `false`.",
@@ -67,10 +59,7 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "etcd_hooks",
         "A file with hooks, or a list of them: next to the inventory, or in RUNBOOK_PATH. Their steps surround every run that changes the cluster.",
     ),
-    (
-        "etcd_address",
-        "Address in the advertised URLs. Default: `ansible_host`.",
-    ),
+    ("etcd_address", "Address in the advertised URLs. Default: `ansible_host`."),
     (
         "etcd_peer_address",
         "Address in the peer URL, if members use another network among themselves. Default: `etcd_address`.",
@@ -84,10 +73,7 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "More names and addresses for the members' server certificates, such as a load balancer's: a list, or separated by commas.",
     ),
     ("etcd_client_port", "Port for clients. Default: 2379."),
-    (
-        "etcd_peer_port",
-        "Port for the other members. Default: 2380.",
-    ),
+    ("etcd_peer_port", "Port for the other members. Default: 2380."),
     (
         "etcd_scheme",
         "Scheme of the client URLs; use `http` for local trials only. Default: `https`.",
@@ -113,26 +99,14 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "etcd_wal_dir",
         "Directory for the WAL, such as one on a faster disk. It can't be a mount point, and etcd must be allowed to write to the directory above. Default: in the data directory.",
     ),
-    (
-        "etcd_config",
-        "Environment file that the unit reads. Default: `/etc/etcd/etcd.conf`.",
-    ),
-    (
-        "etcd_pki_dir",
-        "Directory of the certificates on the host. Default: `/etc/etcd/pki`.",
-    ),
+    ("etcd_config", "Environment file that the unit reads. Default: `/etc/etcd/etcd.conf`."),
+    ("etcd_pki_dir", "Directory of the certificates on the host. Default: `/etc/etcd/pki`."),
     (
         "etcd_client_cert",
         "A client certificate on the host, which the control node uses if it has none in `pki_dir`. For pods, also `secret:NAME/KEY`.",
     ),
-    (
-        "etcd_client_key",
-        "The key of `etcd_client_cert`, on the host.",
-    ),
-    (
-        "etcd_username",
-        "An etcd user with the role `root`, for clusters with authentication.",
-    ),
+    ("etcd_client_key", "The key of `etcd_client_cert`, on the host."),
+    ("etcd_username", "An etcd user with the role `root`, for clusters with authentication."),
     (
         "etcd_password_file",
         "File on the control node whose first line is the password of `etcd_username`. Default: ask on the terminal.",
@@ -146,10 +120,7 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "etcd_user",
         "Owner of the data and the keys. Default: `etcd`; with `process`, the connection's user.",
     ),
-    (
-        "etcd_bin_dir",
-        "Directory of etcd's binaries. Default: found on `PATH`, or in the unit.",
-    ),
+    ("etcd_bin_dir", "Directory of etcd's binaries. Default: found on `PATH`, or in the unit."),
     (
         "etcd_install",
         "Where etcd comes from: `present` (it's installed already, or is copied from a member), `package` or `archive`. Default: `present`.",
@@ -206,14 +177,8 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "backup_recipients",
         "Public age or SSH keys that backups are encrypted for, separated by commas.",
     ),
-    (
-        "backup_identity",
-        "File on the control node with a private key that decrypts backups.",
-    ),
-    (
-        "backup_signing_key",
-        "File on the control node with the private SSH key that signs backups.",
-    ),
+    ("backup_identity", "File on the control node with a private key that decrypts backups."),
+    ("backup_signing_key", "File on the control node with the private SSH key that signs backups."),
     (
         "backup_signers",
         "An `allowed_signers` file. With it, only backups that one of its keys signed are restored.",
@@ -226,14 +191,8 @@ const INVENTORY_VARIABLES: &[Entry] = &[
 
 /// Of the names of one entry, the first that is set wins.
 const CONNECTION_VARIABLES: &[Entry] = &[
-    (
-        "ansible_ssh_host, ansible_host, host",
-        "The host's address. Default: the host's name.",
-    ),
-    (
-        "ansible_ssh_port, ansible_port, port",
-        "SSH port. Default: from ssh's configuration.",
-    ),
+    ("ansible_ssh_host, ansible_host, host", "The host's address. Default: the host's name."),
+    ("ansible_ssh_port, ansible_port, port", "SSH port. Default: from ssh's configuration."),
     (
         "ansible_ssh_user, ansible_user, user",
         "User to log in as; `-u` overrides it. Default: from ssh's configuration.",
@@ -262,22 +221,13 @@ const CONNECTION_VARIABLES: &[Entry] = &[
         "ansible_ssh_common_args, ssh_common_args",
         "More options for ssh; `--ssh-common-args` overrides it.",
     ),
-    (
-        "ansible_ssh_extra_args",
-        "More options for ssh; `--ssh-extra-args` overrides it.",
-    ),
+    ("ansible_ssh_extra_args", "More options for ssh; `--ssh-extra-args` overrides it."),
     (
         "ansible_ssh_host_key_checking, ansible_host_key_checking",
         "With `false`, ssh accepts a host whose key isn't known. Default: `true`.",
     ),
-    (
-        "ansible_ssh_executable",
-        "The program to run instead of ssh. Default: `ssh`.",
-    ),
-    (
-        "ansible_ssh_pkcs11_provider",
-        "Library for a smart card, whose PIN is the password.",
-    ),
+    ("ansible_ssh_executable", "The program to run instead of ssh. Default: `ssh`."),
+    ("ansible_ssh_pkcs11_provider", "Library for a smart card, whose PIN is the password."),
     (
         "ansible_ssh_timeout, ansible_timeout",
         "Seconds to wait for a connection; `-T` overrides it. Default: 10.",
@@ -294,14 +244,8 @@ const CONNECTION_VARIABLES: &[Entry] = &[
         "ansible_become_method, become_method",
         "Only `sudo` is supported, which may be sudo-rs. Default: `sudo`.",
     ),
-    (
-        "ansible_sudo_exe, ansible_become_exe",
-        "A program with sudo's options. Default: `sudo`.",
-    ),
-    (
-        "ansible_sudo_flags, ansible_become_flags",
-        "Options for sudo.",
-    ),
+    ("ansible_sudo_exe, ansible_become_exe", "A program with sudo's options. Default: `sudo`."),
+    ("ansible_sudo_flags, ansible_become_flags", "Options for sudo."),
     (
         "ansible_sudo_pass, ansible_become_pass, ansible_become_password",
         "Password for sudo; `-K` overrides it.",
@@ -350,10 +294,7 @@ const FLEET_OPTIONS: &[Entry] = &[
         "--skip",
         "`plan`, `exec`: leave out the clusters whose names match. Requires --reason. Repeatable.",
     ),
-    (
-        "--wave",
-        "`exec` of a saved plan: only run the wave with this number.",
-    ),
+    ("--wave", "`exec` of a saved plan: only run the wave with this number."),
     (
         "--workers",
         "`exec` of a saved plan: the `--cluster` patterns of all workers, with commas. Refuses a plan with a cluster that matches none of them.",
@@ -365,42 +306,21 @@ const FLEET_OPTIONS: &[Entry] = &[
 ];
 
 const ANSIBLE_OPTIONS: &[Entry] = &[
-    (
-        "--vault-password-file",
-        "File or program with a vault password.",
-    ),
-    (
-        "--vault-id",
-        "A vault password, as `LABEL@FILE` or `LABEL@prompt`.",
-    ),
+    ("--vault-password-file", "File or program with a vault password."),
+    ("--vault-id", "A vault password, as `LABEL@FILE` or `LABEL@prompt`."),
     (
         "--playbook-dir",
         "Directory whose `group_vars` and `host_vars` are read instead of the working directory's.",
     ),
     ("-k, --ask-pass", "Ask for the SSH password."),
-    (
-        "--connection-password-file",
-        "File or program with the SSH password.",
-    ),
+    ("--connection-password-file", "File or program with the SSH password."),
     ("--key-file", "The same as `--private-key`."),
-    (
-        "--ssh-common-args, --ssh-extra-args",
-        "Options for ssh, such as `-J bastion`.",
-    ),
-    (
-        "-c, --connection",
-        "`ssh`, or `local` to work on the control node.",
-    ),
+    ("--ssh-common-args, --ssh-extra-args", "Options for ssh, such as `-J bastion`."),
+    ("-c, --connection", "`ssh`, or `local` to work on the control node."),
     ("--become-user", "User that sudo changes to."),
     ("--become-method", "Only `sudo` is supported."),
-    (
-        "--become-password-file",
-        "File or program with the sudo password.",
-    ),
-    (
-        "--syntax-check",
-        "With `exec`, the same as `runbook check`.",
-    ),
+    ("--become-password-file", "File or program with the sudo password."),
+    ("--syntax-check", "With `exec`, the same as `runbook check`."),
 ];
 
 /// What the templates in an inventory can use, besides its variables.
@@ -425,10 +345,7 @@ const TEMPLATE_WORDS: &[Entry] = &[
         "methods",
         "Python's common ones for texts, lists and mappings, such as `split`, `rsplit`, `partition`, `zfill`, `format`, `index`, `append`, `get` and `update`; also `%` for formats.",
     ),
-    (
-        "statements",
-        "`if`, `for`, `set`, `with`, `filter`, `macro`, `call` and `raw`.",
-    ),
+    ("statements", "`if`, `for`, `set`, `with`, `filter`, `macro`, `call` and `raw`."),
     (
         "host facts",
         "With `ansible_` before them, or in `ansible_facts`: `hostname`, `nodename`, `fqdn`, `domain`, `architecture`, `machine`, `kernel`, `distribution`, `distribution_version`, `distribution_major_version`, `os_family`, `default_ipv4`, `default_ipv6`, `all_ipv4_addresses`, `all_ipv6_addresses`, and the addresses of interfaces, as in `eth0.ipv4.address`.",
@@ -464,10 +381,7 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
         "RUNBOOK_STATE_DIR",
         "Where the control node keeps journals and locks. Default: `$XDG_STATE_HOME/runbook`.",
     ),
-    (
-        "XDG_STATE_HOME",
-        "Base of the default for `RUNBOOK_STATE_DIR`. Default: `~/.local/state`.",
-    ),
+    ("XDG_STATE_HOME", "Base of the default for `RUNBOOK_STATE_DIR`. Default: `~/.local/state`."),
     (
         "XDG_CONFIG_HOME",
         "For users other than root, `runbook schedule` writes its units to `systemd/user` below it. Default: `~/.config`.",
@@ -476,10 +390,7 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
         "XDG_RUNTIME_DIR",
         "The sockets of open SSH connections are in `runbook` below it, or in `/tmp/runbook-UID-HASH` if that path is longer than 64 bytes. Default: `runbook-USER` in `TMPDIR` or `/tmp`.",
     ),
-    (
-        "TMPDIR",
-        "Where snapshots are verified and unpacked. Default: `/var/tmp`.",
-    ),
+    ("TMPDIR", "Where snapshots are verified and unpacked. Default: `/var/tmp`."),
     ("NO_COLOR", "Any value turns colors off."),
     (
         "CLICOLOR_FORCE",
@@ -497,14 +408,8 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
         "ETCDCTL_KEY",
         "File with the key of the client certificate. Default: `client.key` in `pki_dir`.",
     ),
-    (
-        "ETCDCTL_USER",
-        "The etcd user, as `NAME` or `NAME:PASSWORD`. Default: `etcd_username`.",
-    ),
-    (
-        "ETCDCTL_PASSWORD",
-        "The password of the etcd user. Default: from `etcd_password_file`.",
-    ),
+    ("ETCDCTL_USER", "The etcd user, as `NAME` or `NAME:PASSWORD`. Default: `etcd_username`."),
+    ("ETCDCTL_PASSWORD", "The password of the etcd user. Default: from `etcd_password_file`."),
     (
         "DOCKER_HOST, DOCKER_CONTEXT, DOCKER_CONFIG",
         "Only read to refuse a local container if they choose an engine that runbook wouldn't reach.",
@@ -517,10 +422,7 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
         "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN",
         "Credentials for S3. Default: from the profile, or the instance's role.",
     ),
-    (
-        "AWS_PROFILE, AWS_DEFAULT_PROFILE",
-        "The profile in AWS' files. Default: `default`.",
-    ),
+    ("AWS_PROFILE, AWS_DEFAULT_PROFILE", "The profile in AWS' files. Default: `default`."),
     (
         "AWS_REQUEST_CHECKSUM_CALCULATION",
         "With `when_required`, uploads have no checksum, which Object Lock needs. Default: `request_checksum_calculation` in the profile.",
@@ -533,10 +435,7 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
         "AWS_CONFIG_FILE, AWS_SHARED_CREDENTIALS_FILE",
         "AWS' files. Default: `~/.aws/config` and `~/.aws/credentials`.",
     ),
-    (
-        "AWS_REGION",
-        "Region of the bucket. Default: from the profile.",
-    ),
+    ("AWS_REGION", "Region of the bucket. Default: from the profile."),
     (
         "AWS_ENDPOINT_URL",
         "URL of an S3 server other than AWS. Default: `endpoint_url` in the profile.",
@@ -545,10 +444,7 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
         "AWS_CA_BUNDLE",
         "File with the certificate of the S3 server's private CA. Default: `ca_bundle` in the profile.",
     ),
-    (
-        "AWS_EC2_METADATA_DISABLED",
-        "With `true`, the instance's role is never used.",
-    ),
+    ("AWS_EC2_METADATA_DISABLED", "With `true`, the instance's role is never used."),
     (
         "GOOGLE_APPLICATION_CREDENTIALS",
         "Key file for Google Cloud Storage. Default: gcloud's login, or the instance's service account.",
@@ -585,22 +481,13 @@ const EXIT_CODES: &[Entry] = &[
         "5",
         "Rolled back: everything that can be undone was undone. A successful `rollback` ends with this code, too.",
     ),
-    (
-        "6",
-        "The outcome on a host is unknown. The lock stays, and `resume` asks the hosts.",
-    ),
-    (
-        "7",
-        "Locked by another run, so nothing was started; or the run lost its lock, and stopped.",
-    ),
+    ("6", "The outcome on a host is unknown. The lock stays, and `resume` asks the hosts."),
+    ("7", "Locked by another run, so nothing was started; or the run lost its lock, and stopped."),
     (
         "8",
         "A saved plan is stale, expired, used or of another digest, or the inventory of a stopped run has changed. Nothing was changed.",
     ),
-    (
-        "9",
-        "Stuck: an undo failed. The lock stays, and someone has to look.",
-    ),
+    ("9", "Stuck: an undo failed. The lock stays, and someone has to look."),
     (
         "10",
         "Bad input: a runbook, inventory, parameter, snapshot or backup. Nothing was changed. `keys`, `backups get`, `snapshot salvage`: the result may be incomplete. `simulate`: a rule was broken. `fmt --check`: a file isn't formatted.",
@@ -609,16 +496,7 @@ const EXIT_CODES: &[Entry] = &[
         "11",
         "A fleet's rollout has to wait: a wave is baking, or another process has to finish a cluster first. Run the same command again later.",
     ),
-    (
-        "20",
-        "`plan --detailed-exitcode`: something would change. `plan diff`: the plans differ.",
-    ),
-    (
-        "64",
-        "The command line is wrong, or a question needs a terminal. Nothing was done.",
-    ),
-    (
-        "130",
-        "Interrupted. Running work was finished: use `resume` or `rollback`.",
-    ),
+    ("20", "`plan --detailed-exitcode`: something would change. `plan diff`: the plans differ."),
+    ("64", "The command line is wrong, or a question needs a terminal. Nothing was done."),
+    ("130", "Interrupted. Running work was finished: use `resume` or `rollback`."),
 ];

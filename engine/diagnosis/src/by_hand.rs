@@ -42,50 +42,31 @@ fn manifests(pod: &StaticPodFacts, host: &HostName, view: &View) -> Vec<String> 
             view.directory_copy(host, dir)
         };
         let position = copy.map(|copy| format!(", at {}", copy.position()));
-        format!(
-            "; its data directory is {dir}{}",
-            position.unwrap_or_default()
-        )
+        format!("; its data directory is {dir}{}", position.unwrap_or_default())
     };
     let describe = |file: &MovedManifest| {
         let data = file.data_dir.as_ref().map(data).unwrap_or_default();
-        format!(
-            "its manifest was moved to {} (edited {}{data})",
-            file.path,
-            time(file.modified_s)
-        )
+        format!("its manifest was moved to {} (edited {}{data})", file.path, time(file.modified_s))
     };
     pod.moved_by_hand.iter().map(describe).collect()
 }
 
 pub(crate) fn stopped_pods(host: &HostName, view: &View) -> Vec<Finding> {
-    let pods = view
-        .facts(host)
-        .into_iter()
-        .flat_map(|facts| &facts.moved_pods);
+    let pods = view.facts(host).into_iter().flat_map(|facts| &facts.moved_pods);
     pods.map(|(name, pod)| Finding {
         task: (pod.moved_by_hand.len() > 1).then(|| pod.how_to_choose()),
-        ..Finding::new(
-            Cause::ManifestMoved,
-            format!("the kubelet has no manifest of {name}"),
-        )
-        .shown_by(manifests(pod, host, view))
+        ..Finding::new(Cause::ManifestMoved, format!("the kubelet has no manifest of {name}"))
+            .shown_by(manifests(pod, host, view))
     })
     .collect()
 }
 
 /// Puts the control plane's manifests back, on the hosts whose member serves.
 pub(crate) fn start_control_plane(view: &View) -> Option<Remedy> {
-    let serving: Vec<_> = view
-        .specs
-        .keys()
-        .filter(|host| view.is_in_step(host))
-        .collect();
+    let serving: Vec<_> = view.specs.keys().filter(|host| view.is_in_step(host)).collect();
     let moved = |name: &str| {
         let is_moved = |host: &&HostName| {
-            let pod = view
-                .facts(host)
-                .and_then(|facts| facts.moved_pods.get(name));
+            let pod = view.facts(host).and_then(|facts| facts.moved_pods.get(name));
             pod.is_some_and(|pod| pod.moved_by_hand.len() == 1)
         };
         serving.iter().copied().filter(is_moved).cloned().collect()
@@ -98,12 +79,7 @@ pub(crate) fn start_control_plane(view: &View) -> Option<Remedy> {
     if control_plane == ControlPlane::default() {
         return None;
     }
-    let job = Job::Start {
-        only: owned(&serving),
-        chown: false,
-        patience_s: None,
-        control_plane,
-    };
+    let job = Job::Start { only: owned(&serving), chown: false, patience_s: None, control_plane };
     Some(Remedy::new(job, "puts the control plane's manifests back"))
 }
 
@@ -112,19 +88,12 @@ pub(crate) fn unsupervised(host: &HostName, view: &View) -> Option<Finding> {
     let installation = view.installation_on_host(host)?;
     installation.next_start()?;
     installation.service().filter(|service| service.pid == 0)?;
-    let pid = installation
-        .process
-        .filter(|process| process.launcher == Launcher::Other)?
-        .pid;
+    let pid = installation.process.filter(|process| process.launcher == Launcher::Other)?.pid;
     let summary = format!("its etcd (process {pid}) wasn't started by its service");
     Some(
         Finding::new(Cause::StartedByHand, summary)
-            .with_task(format!(
-                "end it with `kill {pid}`; {REPAIR} then starts the service"
-            ))
-            .done_by(format!(
-                "kill {pid} && timeout 60 tail --pid={pid} -f /dev/null"
-            )),
+            .with_task(format!("end it with `kill {pid}`; {REPAIR} then starts the service"))
+            .done_by(format!("kill {pid} && timeout 60 tail --pid={pid} -f /dev/null")),
     )
 }
 
@@ -135,21 +104,14 @@ pub(crate) fn better_copies(view: &View) -> Vec<Finding> {
         !view.serves_data() && view.held_copies().all(|held| copy.replaces(&held))
     };
     let copies = found::in_state(view, CopyState::is_recoverable);
-    copies
-        .iter()
-        .filter(is_better)
-        .filter_map(|copy| unused_copy(copy, view))
-        .collect()
+    copies.iter().filter(is_better).filter_map(|copy| unused_copy(copy, view)).collect()
 }
 
 /// The furthest copy of each history that the members lack. In an outage, the list of copies has them.
 pub(crate) fn unused_copies(view: &View) -> Vec<Finding> {
     let mut copies = found::in_state(view, CopyState::is_unused);
     copies.retain(|copy| copy.directory().is_some() || view.serves_data());
-    histories(copies.into_iter())
-        .iter()
-        .filter_map(|copy| unused_copy(copy, view))
-        .collect()
+    histories(copies.into_iter()).iter().filter_map(|copy| unused_copy(copy, view)).collect()
 }
 
 fn unused_copy(copy: &DataCopy<'_>, view: &View) -> Option<Finding> {

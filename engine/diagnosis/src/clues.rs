@@ -32,10 +32,8 @@ pub(crate) fn add_clues(finding: &mut Finding, spec: &MemberSpec, view: &View) {
         return;
     };
     let known = finding.evidence.concat();
-    let is_new = |clue: &String| {
-        clue.split_once(" ago: ")
-            .is_none_or(|(_, text)| !known.contains(text))
-    };
+    let is_new =
+        |clue: &String| clue.split_once(" ago: ").is_none_or(|(_, text)| !known.contains(text));
     let supervisors = Supervisors { spec, facts };
     let mut of_unit = distinct(supervisors.unit_complaints(), SHOWN);
     of_unit.retain(is_new);
@@ -84,14 +82,7 @@ fn other_clues(
         all.push(recent(speaker).take(1).map(quote).collect());
     }
     // With these causes, etcd's log is about an earlier start, or is already quoted.
-    if ![
-        Cause::UnitFails,
-        Cause::PodFails,
-        Cause::Killed,
-        Cause::BadSetting,
-    ]
-    .contains(&cause)
-    {
+    if ![Cause::UnitFails, Cause::PodFails, Cause::Killed, Cause::BadSetting].contains(&cause) {
         let is_routine = |line: &LogLine| ROUTINE.iter().any(|text| line.text.contains(text));
         // A member that is down has logged nothing since, however long ago that was.
         let is_down = view.member_process(&spec.host).is_none();
@@ -104,11 +95,7 @@ fn other_clues(
     }
     let differences = differences(&spec.host, view);
     all.push(differences.into_iter().take(SHOWN).collect());
-    let changed = facts
-        .log
-        .file_ages
-        .iter()
-        .filter(|(age_s, _)| (0..DAY_S).contains(age_s));
+    let changed = facts.log.file_ages.iter().filter(|(age_s, _)| (0..DAY_S).contains(age_s));
     let changed: Vec<_> = BTreeSet::from_iter(changed)
         .into_iter()
         .take(SHOWN)
@@ -144,9 +131,7 @@ pub(crate) fn distinct<'a>(lines: impl Iterator<Item = &'a LogLine>, count: usiz
 /// The member's settings that can be shown to anyone, and its version of etcd.
 pub fn public_settings(host: &HostName, view: &View) -> Option<BTreeMap<String, String>> {
     let reported = view.runtime(host).and_then(Runtime::reported_settings);
-    let settings = reported
-        .or_else(|| view.installation_on_host(host)?.current_settings())?
-        .iter();
+    let settings = reported.or_else(|| view.installation_on_host(host)?.current_settings())?.iter();
     // Plans need the cluster's token, but nobody who reads a bundle does.
     let is_public = |flag: &str, value: &str| {
         runbook_etcd::redaction::is_public(flag, value) && !flag.ends_with("token")
@@ -160,28 +145,20 @@ pub fn public_settings(host: &HostName, view: &View) -> Option<BTreeMap<String, 
         .map(|status| &status.version)
         .or(view.facts(host)?.tool("etcd").map(|tool| &tool.version))
         .filter(|version| !version.is_empty());
-    Some(
-        public
-            .chain(version.map(|version| ("version".to_owned(), version.clone())))
-            .collect(),
-    )
+    Some(public.chain(version.map(|version| ("version".to_owned(), version.clone()))).collect())
 }
 
 /// The settings that all other members agree on, but not this one.
 fn differences(host: &HostName, view: &View) -> Vec<String> {
     let others = view.specs.keys().filter(|other| *other != host);
-    let others: Vec<_> = others
-        .filter_map(|other| public_settings(other, view))
-        .collect();
+    let others: Vec<_> = others.filter_map(|other| public_settings(other, view)).collect();
     let (Some(own), Some(first)) = (public_settings(host, view), others.first()) else {
         return Vec::new();
     };
     let is_personal = |flag: &str| {
         flag == "name"
             || flag.starts_with("initial-")
-            || ["-urls", "-file", "-dir"]
-                .iter()
-                .any(|end| flag.ends_with(end))
+            || ["-urls", "-file", "-dir"].iter().any(|end| flag.ends_with(end))
     };
     let differs = |flag: &&String| {
         let is_unknown =
@@ -189,9 +166,7 @@ fn differences(host: &HostName, view: &View) -> Vec<String> {
         !is_personal(flag)
             && !is_unknown
             && own.get(*flag) != first.get(*flag)
-            && others
-                .iter()
-                .all(|other| other.get(*flag) == first.get(*flag))
+            && others.iter().all(|other| other.get(*flag) == first.get(*flag))
     };
     let shown = |value: Option<&String>| {
         value.map_or_else(|| "not set".to_owned(), |value| format!("`{value}`"))

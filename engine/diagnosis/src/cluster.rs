@@ -29,19 +29,11 @@ const UNSTABLE_ELECTIONS: usize = 6;
 
 pub(crate) fn findings(view: &View) -> Vec<Finding> {
     if is_scattered(view) {
-        return expired_certificates(view)
-            .into_iter()
-            .chain(lock(view))
-            .collect();
+        return expired_certificates(view).into_iter().chain(lock(view)).collect();
     }
     let mut all = different_data(view);
     all.extend(unique_data(view));
-    all.extend(alarm(
-        "CORRUPT",
-        Cause::Corrupt,
-        "all requests fail until it is cleared",
-        view,
-    ));
+    all.extend(alarm("CORRUPT", Cause::Corrupt, "all requests fail until it is cleared", view));
     all.extend(alarm(
         "NOSPACE",
         Cause::Nospace,
@@ -49,30 +41,22 @@ pub(crate) fn findings(view: &View) -> Vec<Finding> {
         view,
     ));
     all.extend(near_quota(view));
-    if let Some(full) = all
-        .iter_mut()
-        .find(|found| matches!(found.cause, Cause::Nospace | Cause::NearQuota))
+    if let Some(full) =
+        all.iter_mut().find(|found| matches!(found.cause, Cause::Nospace | Cause::NearQuota))
     {
-        let contents: Vec<_> = large_history(view)
-            .into_iter()
-            .chain(largest_prefixes(view))
-            .collect();
+        let contents: Vec<_> =
+            large_history(view).into_iter().chain(largest_prefixes(view)).collect();
         full.evidence.extend(contents.clone());
         full.highlights.extend(contents);
         if let Some(hosts) = without_compaction(view) {
             full.evidence.push(format!("it will fill up again unless a client compacts the history, as Kubernetes does: `{RETENTION}` isn't set on {hosts}"));
-            full.highlights
-                .push(format!("`{RETENTION}` isn't set on {hosts}"));
+            full.highlights.push(format!("`{RETENTION}` isn't set on {hosts}"));
         }
     }
     all.extend(behind_backup(view).or_else(|| unsettled_loss(view)));
     all.extend(expired_certificates(view));
     all.extend(unstable_leader(view));
-    all.extend(
-        view.specs
-            .values()
-            .filter_map(|spec| other_peer_url(spec, view)),
-    );
+    all.extend(view.specs.values().filter_map(|spec| other_peer_url(spec, view)));
     all.extend(strangers(view));
     all.extend(lock(view));
     all
@@ -127,10 +111,7 @@ fn different_disks(view: &View) -> Option<Finding> {
     let ranked = newest_data(view, view.specs.keys());
     let mut gaps = gaps(view, ranked.get(..1)?, view.specs.keys());
     gaps.retain(|gap| gap.needs_consent && gap.is_other_history());
-    let finding = Finding::new(
-        Cause::DataDiffers,
-        "the databases on the members' disks differ",
-    );
+    let finding = Finding::new(Cause::DataDiffers, "the databases on the members' disks differ");
     (!gaps.is_empty()).then(|| finding.shown_by(gaps.iter().map(Gap::risk)))
 }
 
@@ -151,10 +132,7 @@ fn unique_data(view: &View) -> Vec<Finding> {
 }
 
 fn alarm(kind: &str, cause: Cause, effect: &str, view: &View) -> Option<Finding> {
-    let alarms = view
-        .cluster
-        .serving()
-        .flat_map(|(_, status)| &status.alarms);
+    let alarms = view.cluster.serving().flat_map(|(_, status)| &status.alarms);
     let alarms = alarms.filter(|alarm| alarm.kind == kind);
     let texts: BTreeSet<_> = alarms.map(|alarm| alarm_text(alarm, view)).collect();
     (!texts.is_empty())
@@ -167,13 +145,8 @@ fn near_quota(view: &View) -> Option<Finding> {
         let quota = view.quota(host).unwrap_or(DEFAULT_QUOTA);
         #[allow(clippy::cast_precision_loss)]
         let is_filling = size as f64 > quota as f64 * thresholds::QUOTA;
-        is_filling.then(|| {
-            format!(
-                "`{host}` uses {} of its quota of {}",
-                bytes(size),
-                bytes(quota)
-            )
-        })
+        is_filling
+            .then(|| format!("`{host}` uses {} of its quota of {}", bytes(size), bytes(quota)))
     };
     let uses: Vec<_> = view.cluster.serving().filter_map(used).collect();
     let has_reached_it = view.cluster.serving().any(|(host, status)| {
@@ -201,19 +174,9 @@ fn large_history(view: &View) -> Option<String> {
 }
 
 fn largest_prefixes(view: &View) -> Option<String> {
-    let all = view
-        .largest_prefixes
-        .as_ref()?
-        .as_ref()
-        .ok()
-        .filter(|all| !all.is_empty())?;
-    let each = all
-        .iter()
-        .map(|(prefix, size)| format!("{prefix} {}", bytes(*size)));
-    Some(format!(
-        "the largest prefixes, with their history: {}",
-        Vec::from_iter(each).join(", ")
-    ))
+    let all = view.largest_prefixes.as_ref()?.as_ref().ok().filter(|all| !all.is_empty())?;
+    let each = all.iter().map(|(prefix, size)| format!("{prefix} {}", bytes(*size)));
+    Some(format!("the largest prefixes, with their history: {}", Vec::from_iter(each).join(", ")))
 }
 
 /// Only the leader compacts, and any member may become the leader.
@@ -221,18 +184,10 @@ fn without_compaction(view: &View) -> Option<String> {
     let lacks_it = |host: &&HostName| {
         view.member_process(host).is_some_and(|process| {
             process.shows(RETENTION)
-                && process
-                    .settings
-                    .get(RETENTION)
-                    .is_none_or(|value| ["", "0"].contains(&value))
+                && process.settings.get(RETENTION).is_none_or(|value| ["", "0"].contains(&value))
         })
     };
-    let hosts: Vec<_> = view
-        .specs
-        .keys()
-        .filter(lacks_it)
-        .map(HostName::as_str)
-        .collect();
+    let hosts: Vec<_> = view.specs.keys().filter(lacks_it).map(HostName::as_str).collect();
     (!hosts.is_empty()).then(|| hosts.join(", "))
 }
 
@@ -240,9 +195,7 @@ fn without_compaction(view: &View) -> Option<String> {
 pub(crate) fn lacked_backup(view: &View) -> Option<DataCopy<'_>> {
     let working = working_copies(view, view.specs.keys());
     let cluster = working.first().filter(|_| view.quorum().holds())?;
-    view.backup_copies()
-        .filter(|backup| lacks_writes_of(cluster, backup))
-        .last()
+    view.backup_copies().filter(|backup| lacks_writes_of(cluster, backup)).last()
 }
 
 /// The same for a cluster that is down, as after its disks were reset to an old image.
@@ -268,10 +221,7 @@ fn lacks_writes_of(kept: &DataCopy<'_>, backup: &DataCopy<'_>) -> bool {
 
 fn behind_backup(view: &View) -> Option<Finding> {
     let backup = lacked_backup(view)?;
-    let revision = working_copies(view, view.specs.keys())
-        .first()?
-        .database
-        .revision;
+    let revision = working_copies(view, view.specs.keys()).first()?.database.revision;
     let summary = "the cluster is behind its backup: it may have lost its data";
     let evidence = format!(
         "it is at revision {revision}; {} is at {}{}",
@@ -289,11 +239,7 @@ fn behind_backup(view: &View) -> Option<Finding> {
     } else {
         "if it was created again on purpose, move the old backups out of its store"
     };
-    Some(
-        Finding::new(Cause::BehindBackup, summary)
-            .shown_by([evidence])
-            .with_task(task),
-    )
+    Some(Finding::new(Cause::BehindBackup, summary).shown_by([evidence]).with_task(task))
 }
 
 /// The backup from before a loss or corruption that no restore has followed. Later writes and
@@ -313,19 +259,13 @@ fn unsettled_loss(view: &View) -> Option<Finding> {
         return None;
     };
     let summary = "a backup has found lost or corrupt data, and no restore has followed";
-    let evidence = format!(
-        "the last good backup is {}; `prune` keeps it until a restore",
-        last_good.id
-    );
+    let evidence =
+        format!("the last good backup is {}; `prune` keeps it until a restore", last_good.id);
     let task = format!(
         "{} compares it with a later backup: restore it, or move it out of the store if the cluster's data is right",
         KEYS.with("diff")
     );
-    Some(
-        Finding::new(Cause::BehindBackup, summary)
-            .shown_by([evidence])
-            .with_task(task),
-    )
+    Some(Finding::new(Cause::BehindBackup, summary).shown_by([evidence]).with_task(task))
 }
 
 fn expired_certificates(view: &View) -> Option<Finding> {
@@ -336,10 +276,7 @@ fn expired_certificates(view: &View) -> Option<Finding> {
 }
 
 fn unstable_leader(view: &View) -> Option<Finding> {
-    let logs = view
-        .specs
-        .keys()
-        .filter_map(|host| Some(&view.facts(host)?.log));
+    let logs = view.specs.keys().filter_map(|host| Some(&view.facts(host)?.log));
     let count = logs.map(|log| recent_elections(log, view.now)).max()?;
     (count >= UNSTABLE_ELECTIONS).then(|| {
         Finding::new(Cause::UnstableLeader, "the leader changes often")
@@ -404,15 +341,9 @@ fn strangers(view: &View) -> impl Iterator<Item = Finding> {
         })
         .filter(|member| host_of(member, view).is_none() && !may_be_on_unseen_host(member, view))
         .map(|member| {
-            let summary = format!(
-                "member {} is on none of the known hosts",
-                member_text(member, None)
-            );
-            let state = if member.name.is_empty() {
-                "; it never started"
-            } else {
-                ""
-            };
+            let summary =
+                format!("member {} is on none of the known hosts", member_text(member, None));
+            let state = if member.name.is_empty() { "; it never started" } else { "" };
             let scale_down = EXEC.with(&format!("scale-down.etcdrb -e member={:x}", member.id));
             let removal = match (member.name.is_empty(), view.quorum().holds()) {
                 (true, true) => format!(" with {scale_down}"),

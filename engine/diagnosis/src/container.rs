@@ -15,20 +15,11 @@ pub(crate) fn data_risk(facts: &HostFacts) -> Option<Finding> {
 /// What the engine says about the container.
 pub(crate) fn state(facts: &HostFacts) -> Option<String> {
     let found = facts.container.as_ref()?;
-    let held = if found.is_held {
-        "; a run has turned off its start at boot"
-    } else {
-        ""
-    };
-    Some(format!(
-        "the container {} {}{held}",
-        found.container.name, found.state
-    ))
+    let held = if found.is_held { "; a run has turned off its start at boot" } else { "" };
+    Some(format!("the container {} {}{held}", found.container.name, found.state))
 }
 
 /// The directory with only etcd's files. A volume may hold other users' files next to it.
 pub(crate) fn own_part_of_volume(spec: &MemberSpec) -> Option<String> {
-    spec.container
-        .is_some()
-        .then(|| format!("{}/member", spec.data_dir))
+    spec.container.is_some().then(|| format!("{}/member", spec.data_dir))
 }

@@ -17,20 +17,15 @@ const REPLACE_FILES: Override = (
     "certificates that someone else has installed are replaced, and kept as copies",
 );
 
-const BRIEF_OUTAGE: Override = (
-    "brief-outage",
-    "reads fail too while a member is defragmented",
-);
+const BRIEF_OUTAGE: Override = ("brief-outage", "reads fail too while a member is defragmented");
 
 impl Situation<'_> {
     pub fn certificates(&self) -> Option<Remedy> {
         if self.has(Cause::CertificateExpired) {
             return Some(Remedy::new(Job::RotateCerts, "renews the certificates"));
         }
-        let mut remedy = Remedy::new(
-            Job::RotateCerts,
-            "gives each member its own certificates again",
-        );
+        let mut remedy =
+            Remedy::new(Job::RotateCerts, "gives each member its own certificates again");
         remedy.may_override.push(REPLACE_FILES);
         (self.has_refused_certificate() && self.has_one_ca()).then_some(remedy)
     }
@@ -40,17 +35,14 @@ impl Situation<'_> {
     }
 
     fn has_one_ca(&self) -> bool {
-        peer_checks(self.view, true)
-            .windows(2)
-            .all(|pair| pair[0].trusted == pair[1].trusted)
+        peer_checks(self.view, true).windows(2).all(|pair| pair[0].trusted == pair[1].trusted)
     }
 
     /// etcd reads its CA file only at its start, so new files alone don't help a member with another CA.
     pub fn with_other_ca(&self) -> Option<Remedy> {
         let hosts = self.hosts(|cause| cause == Cause::PeerRefused);
-        let host = hosts
-            .first()
-            .filter(|_| self.has_refused_certificate() && !self.has_one_ca())?;
+        let host =
+            hosts.first().filter(|_| self.has_refused_certificate() && !self.has_one_ca())?;
         let effect =
             format!("rebuilds {host} with the cluster's CA, and keeps its old data as a copy");
         let mut remedy = Remedy::replace(host, &[], effect);
@@ -73,9 +65,7 @@ impl Situation<'_> {
         let mut all = Vec::new();
         let is_raised = view.cluster.serving().any(|(host, _)| {
             let wanted = view.specs.get(host).and_then(|spec| spec.quota_bytes);
-            wanted
-                .zip(view.quota(host))
-                .is_some_and(|(wanted, now)| wanted > now)
+            wanted.zip(view.quota(host)).is_some_and(|(wanted, now)| wanted > now)
         });
         if is_raised && self.has(Cause::NearQuota) {
             all.push(Remedy::new(

@@ -34,10 +34,7 @@ impl Situation<'_> {
             out.offer_in_doubt([vec![self.removal(&dead)]], doubt.clone());
         }
         let choices = out.choices.iter_mut().flatten();
-        for remedy in choices
-            .chain(&mut out.candidates)
-            .chain(&mut out.with_discard)
-        {
+        for remedy in choices.chain(&mut out.candidates).chain(&mut out.with_discard) {
             if remedy.is_rebuild() {
                 remedy.gives_up_hosts = true;
                 out.doubt = Some(doubt.clone());

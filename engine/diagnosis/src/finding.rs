@@ -318,10 +318,7 @@ impl Finding {
     }
 
     pub(crate) fn done_by(self, command: impl Into<Option<String>>) -> Self {
-        Self {
-            command: command.into(),
-            ..self
-        }
+        Self { command: command.into(), ..self }
     }
 
     pub(crate) const fn with_hint(mut self, hint: Option<Hint>) -> Self {
@@ -337,8 +334,5 @@ impl Finding {
 
 /// Whether a path from a host needs no quoting in a command, even inside another command or a pattern.
 pub(crate) fn is_plain_path(path: &str) -> bool {
-    path.starts_with('/')
-        && path
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
+    path.starts_with('/') && path.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
 }

@@ -45,11 +45,7 @@ pub fn databases_to_check(view: &View) -> Vec<&HostName> {
         is_large |= bytes > DiskReading::SMALL_DATABASE_BYTES;
         stopped.push(host);
     }
-    if is_large && stopped.len() > 1 {
-        stopped
-    } else {
-        Vec::new()
-    }
+    if is_large && stopped.len() > 1 { stopped } else { Vec::new() }
 }
 
 /// Why the databases have to be fetched before the members start.
@@ -112,12 +108,8 @@ pub fn start_doubt(view: &View, hashes: &BTreeMap<HostName, String>) -> Option<S
 
 fn needs_only_start(view: &View) -> bool {
     let findings = diagnose(view);
-    let is_plain = |cause| {
-        matches!(
-            cause,
-            Cause::Stopped | Cause::WaitsForQuorum | Cause::HostUnreachable
-        )
-    };
+    let is_plain =
+        |cause| matches!(cause, Cause::Stopped | Cause::WaitsForQuorum | Cause::HostUnreachable);
     let found = remedies(view, &findings, &[]);
     findings.iter().all(|finding| is_plain(finding.cause))
         && matches!(&found.candidates[..], [only] if matches!(only.job, Job::Start { .. }))

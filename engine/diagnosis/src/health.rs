@@ -24,17 +24,13 @@ impl Health {
         if has_quorum == Some(false) && view.cluster.has_separate_clusters() {
             return Self::Unknown;
         }
-        let causes = findings
-            .iter()
-            .map(|found| (found.cause, found.serves(view)));
+        let causes = findings.iter().map(|found| (found.cause, found.serves(view)));
         Self::from_causes(has_quorum, causes)
     }
 
     /// Each cause comes with whether its member serves clients.
     fn from_causes(has_quorum: Option<bool>, causes: impl Iterator<Item = (Cause, bool)>) -> Self {
-        let harms: Vec<_> = causes
-            .filter_map(|(cause, serves)| harm(cause, serves))
-            .collect();
+        let harms: Vec<_> = causes.filter_map(|(cause, serves)| harm(cause, serves)).collect();
         match has_quorum {
             Some(false) => Self::NoQuorum,
             _ if harms.contains(&Self::DataInDoubt) => Self::DataInDoubt,

@@ -51,9 +51,7 @@ fn expired_of_others(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let all = view.facts(&spec.host)?.api_clients.iter();
     let expired: Vec<_> = all.filter(|one| one.not_after <= view.now).collect();
     let first = expired.first()?;
-    let tool = view
-        .installation_on_host(&spec.host)
-        .and_then(|found| found.tool());
+    let tool = view.installation_on_host(&spec.host).and_then(|found| found.tool());
     let finding = if first.is_used_here {
         expired_on(first.not_after)
     } else {
@@ -87,10 +85,7 @@ fn expired_of_others(spec: &MemberSpec, view: &View) -> Option<Finding> {
 }
 
 fn expired_on(end: i64) -> Finding {
-    let summary = format!(
-        "the API server's client certificate for etcd expired on {}",
-        day(end)
-    );
+    let summary = format!("the API server's client certificate for etcd expired on {}", day(end));
     Finding::new(Cause::ApiServerCertificate, summary)
 }
 

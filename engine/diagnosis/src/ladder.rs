@@ -33,22 +33,11 @@ use crate::{Cause, Finding};
 
 /// `tried` has the runs that have just failed, or have changed nothing. None of them is repeated.
 pub fn remedies(view: &View, findings: &[Finding], tried: &[Remedy]) -> Remedies {
-    let situation = Situation {
-        view,
-        findings,
-        tried,
-    };
+    let situation = Situation { view, findings, tried };
     // A run would wait in vain for a pod, perhaps after its point of no return.
-    let prevent_any_run = [
-        Cause::Locked,
-        Cause::KubeletStopped,
-        Cause::StartedByHand,
-        Cause::ListedTwice,
-    ];
-    if prevent_any_run
-        .into_iter()
-        .any(|cause| situation.has(cause))
-    {
+    let prevent_any_run =
+        [Cause::Locked, Cause::KubeletStopped, Cause::StartedByHand, Cause::ListedTwice];
+    if prevent_any_run.into_iter().any(|cause| situation.has(cause)) {
         return Remedies::default();
     }
     let mut out = by_state(&situation);
@@ -59,15 +48,11 @@ pub fn remedies(view: &View, findings: &[Finding], tried: &[Remedy]) -> Remedies
         out.put_off_rebuilds();
     }
     for all in out.choices.iter_mut().chain([&mut out.candidates]) {
-        *all = all
-            .drain(..)
-            .flat_map(|remedy| remedy.or_without_missing(view))
-            .collect();
+        *all = all.drain(..).flat_map(|remedy| remedy.or_without_missing(view)).collect();
         all.retain(|remedy| !tried.iter().any(|earlier| earlier.job == remedy.job));
     }
     out.choices.retain(|choice| !choice.is_empty());
-    out.with_discard
-        .take_if(|remedy| tried.iter().any(|earlier| earlier.job == remedy.job));
+    out.with_discard.take_if(|remedy| tried.iter().any(|earlier| earlier.job == remedy.job));
     out
 }
 
@@ -88,10 +73,7 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
         return separate(view);
     }
     if let Some(task) = unjoined_task(view) {
-        return Remedies {
-            task: Some(task),
-            ..Remedies::default()
-        };
+        return Remedies { task: Some(task), ..Remedies::default() };
     }
     // A database that is ahead of the leader's log has writes that a replacement wouldn't get.
     let skips_writes = |host| skipped_writes(view, host).is_some();
@@ -107,10 +89,7 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
         let task = format!(
             "if these clusters are meant to be separate, repair each with only its own hosts; otherwise {DECIDE}"
         );
-        return Remedies {
-            task: Some(task),
-            ..situation.with_unique_data()
-        };
+        return Remedies { task: Some(task), ..situation.with_unique_data() };
     }
     if situation.has(Cause::UniqueData) {
         return situation.with_unique_data();
@@ -122,19 +101,13 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
                 && !is_routine_look(view, found.copy.data.time_s)
         });
         let unused = histories(offered.map(|(found, _)| found.copy.data));
-        let recoveries = unused
-            .iter()
-            .filter_map(|copy| Some(vec![from_copy(copy, view)?]));
+        let recoveries = unused.iter().filter_map(|copy| Some(vec![from_copy(copy, view)?]));
         let mut out = Remedies {
             candidates: situation.with_quorum(),
             choices: between_hashes(view).into_iter().chain(recoveries).collect(),
             ..Remedies::default()
         };
-        out.choices.extend(
-            situation
-                .space_despite_unseen_members()
-                .map(|run| vec![run]),
-        );
+        out.choices.extend(situation.space_despite_unseen_members().map(|run| vec![run]));
         if view.is_empty_cluster() {
             let sources = histories(unused.into_iter().chain(lacked_backup(view)));
             out.rival = rival(&sources, view);
@@ -143,9 +116,8 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
             situation.offer_replacement(&mut out);
         }
         if out.rival.is_some() {
-            let restores = out
-                .candidates
-                .extract_if(.., |remedy| matches!(remedy.job, Job::Restore { .. }));
+            let restores =
+                out.candidates.extract_if(.., |remedy| matches!(remedy.job, Job::Restore { .. }));
             out.choices.extend(restores.map(|remedy| vec![remedy]));
         }
         return out;
@@ -174,11 +146,7 @@ impl<'a> Situation<'a> {
         let running = [MemberState::Serves, MemberState::Waits].map(|s| self.in_state(s).len());
         let is_enough =
             sound.len() + running.iter().sum::<usize>() >= quorum(self.view.quorum().voters);
-        if is_enough && !sound.is_empty() {
-            sound
-        } else {
-            hosts
-        }
+        if is_enough && !sound.is_empty() { sound } else { hosts }
     }
 
     /// A removal is permanent, so only a member list can show that such an error is outdated.
@@ -190,23 +158,13 @@ impl<'a> Situation<'a> {
 
     fn start(&self) -> Option<Remedy> {
         let hosts = self.startable();
-        let needs_owner = self
-            .hosts(|cause| cause == Cause::WrongOwner)
-            .iter()
-            .any(|host| hosts.contains(host));
-        let first = if needs_owner {
-            "gives the data back to etcd's user, and "
-        } else {
-            ""
-        };
+        let needs_owner =
+            self.hosts(|cause| cause == Cause::WrongOwner).iter().any(|host| hosts.contains(host));
+        let first = if needs_owner { "gives the data back to etcd's user, and " } else { "" };
         let job = Job::Start {
             only: owned(&hosts),
             chown: needs_owner,
-            patience_s: self
-                .view
-                .platform()
-                .is_orchestrated()
-                .then_some(START_TIME_S),
+            patience_s: self.view.platform().is_orchestrated().then_some(START_TIME_S),
             control_plane: ControlPlane::default(),
         };
         let remedy = Remedy::new(job, format!("{first}starts {}", names(&hosts)));
@@ -221,16 +179,11 @@ impl<'a> Situation<'a> {
         if view.cluster.agreement(&[]) == Agreement::NoMajority {
             return all;
         }
-        let moved = self
-            .hosts(|cause| cause == Cause::AddressChanged)
-            .into_iter();
+        let moved = self.hosts(|cause| cause == Cause::AddressChanged).into_iter();
         let (down, running): (Vec<_>, Vec<_>) =
             moved.partition(|host| view.cluster.status(host).is_none());
         let mut lost = self.in_state(MemberState::Lost);
-        lost.extend(
-            down.iter()
-                .filter(|host| !view.specs[**host].former_addresses.is_empty()),
-        );
+        lost.extend(down.iter().filter(|host| !view.specs[**host].former_addresses.is_empty()));
         all.extend(self.replacements(&lost));
         all.extend(self.with_other_ca());
         all.extend(self.corrupt_alarm());
@@ -258,10 +211,7 @@ impl<'a> Situation<'a> {
         );
         if let Some(backup) = lacked_backup(view) {
             // An empty cluster isn't worth repairing. One with writes may be what someone wanted.
-            if working_copies(view, view.specs.keys())
-                .iter()
-                .all(DataCopy::is_blank)
-            {
+            if working_copies(view, view.specs.keys()).iter().all(DataCopy::is_blank) {
                 all = self.read_pvcs().into_iter().collect();
             }
             all.extend(from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
@@ -277,15 +227,9 @@ impl<'a> Situation<'a> {
             return None;
         }
         let mut former = new.to_vec();
-        former.retain(|host| {
-            self.view
-                .data_dir(host)
-                .is_some_and(|dir| !dir.aside.is_empty())
-        });
-        let mut remedy = Remedy::new(
-            Job::ScaleUp { new: owned(new) },
-            format!("adds {}", names(new)),
-        );
+        former.retain(|host| self.view.data_dir(host).is_some_and(|dir| !dir.aside.is_empty()));
+        let mut remedy =
+            Remedy::new(Job::ScaleUp { new: owned(new) }, format!("adds {}", names(new)));
         remedy.doubt = (!former.is_empty()).then(|| Doubt::MayHaveLeft(names(&former)));
         Some(remedy)
     }
@@ -319,15 +263,8 @@ impl<'a> Situation<'a> {
         let working = newest_data(view, view.specs.keys().filter(|host| view.is_in_step(host)));
         replacements.extend(working.first().and_then(|copy| from_copy(copy, view)));
         Remedies {
-            candidates: self
-                .start()
-                .into_iter()
-                .chain(self.certificates())
-                .collect(),
-            choices: rebuilds
-                .map(|remedy| vec![remedy])
-                .chain([replacements])
-                .collect(),
+            candidates: self.start().into_iter().chain(self.certificates()).collect(),
+            choices: rebuilds.map(|remedy| vec![remedy]).chain([replacements]).collect(),
             task: Some(DECIDE.to_owned()),
             ..Remedies::default()
         }
@@ -353,9 +290,8 @@ impl<'a> Situation<'a> {
         failed.extend(&unfinished);
         let mut all = Vec::new();
         // While the failed ones count as voters, stopping one that runs may lose quorum.
-        if let Some((first, others)) = lost
-            .split_first()
-            .filter(|_| running.is_empty() || failed.is_empty())
+        if let Some((first, others)) =
+            lost.split_first().filter(|_| running.is_empty() || failed.is_empty())
         {
             let effect = format!(
                 "rebuilds {first} from the other members, and keeps its old data as a copy"
@@ -381,29 +317,20 @@ impl<'a> Situation<'a> {
         let view = self.view;
         let mut lost = self.in_state(MemberState::Lost);
         lost.extend(self.hosts(|cause| {
-            matches!(
-                cause,
-                AddressChanged | HostUnreachable | NotAMember | UnfinishedJoin
-            )
+            matches!(cause, AddressChanged | HostUnreachable | NotAMember | UnfinishedJoin)
         }));
         let is_voter = |host: &HostName| {
             view.member_list().is_none()
                 || view.entry_of(host).is_some_and(|m| view.votes.is_voter(m))
         };
-        let left = view
-            .specs
-            .keys()
-            .filter(|host| !lost.contains(host) && is_voter(host));
+        let left = view.specs.keys().filter(|host| !lost.contains(host) && is_voter(host));
         largest_cluster(left.collect(), view) + elsewhere >= quorum(view.quorum().voters)
     }
 
     /// Whether a voter serves reads, so that members which couldn't be queried must be alive.
     fn has_unseen_quorum(&self) -> bool {
         let view = self.view;
-        let mut voters = view
-            .cluster
-            .serving()
-            .filter(|(_, status)| view.votes.has_vote(status));
+        let mut voters = view.cluster.serving().filter(|(_, status)| view.votes.has_vote(status));
         !view.quorum().is_lost()
             && voters.any(|(host, _)| view.is_in_step(host) && !view.is_stalled(host))
     }
@@ -412,20 +339,10 @@ impl<'a> Situation<'a> {
         let view = self.view;
         let mut out = Remedies::default();
         out.candidates.extend(self.certificates());
-        let elsewhere = view
-            .unqueried_voters()
-            .filter(|m| view.accepts_peers(m))
-            .count();
-        let (hosts, kept) = (
-            self.startable().into_iter().cloned().collect(),
-            Kept::Elected,
-        );
+        let elsewhere = view.unqueried_voters().filter(|m| view.accepts_peers(m)).count();
+        let (hosts, kept) = (self.startable().into_iter().cloned().collect(), Kept::Elected);
         let outvoted = Stake { hosts, kept }.gaps(view);
-        out.not_chosen.extend(
-            outvoted
-                .first()
-                .map(|gap| ("start.etcdrb".to_owned(), gap.risk())),
-        );
+        out.not_chosen.extend(outvoted.first().map(|gap| ("start.etcdrb".to_owned(), gap.risk())));
         let can_elect = self.can_elect(elsewhere)
             && outvoted.is_empty()
             && self.can_restart_pods(&self.startable());
@@ -461,8 +378,7 @@ impl<'a> Situation<'a> {
             start.leaves_behind = Some("the other data directory".to_owned());
             let why =
                 "the members lack writes of that copy; run it if you have restored them on purpose";
-            out.not_chosen
-                .push((start.job.runbook().to_owned(), why.to_owned()));
+            out.not_chosen.push((start.job.runbook().to_owned(), why.to_owned()));
             out.choices.push(vec![start]);
         }
         out
@@ -472,12 +388,7 @@ impl<'a> Situation<'a> {
     fn restore_or_start(&self, backup: &DataCopy<'_>, mut start: Remedy, out: &mut Remedies) {
         start.leaves_behind = Some(backup.source.to_string());
         let restore = from_copy(backup, self.view);
-        out.choices.extend(
-            restore
-                .into_iter()
-                .chain([start])
-                .map(|remedy| vec![remedy]),
-        );
+        out.choices.extend(restore.into_iter().chain([start]).map(|remedy| vec![remedy]));
         out.task = Some(format!(
             "{} has writes that the members' disks lack: restore it, unless you have reset the disks on purpose",
             backup.source
@@ -508,12 +419,9 @@ impl<'a> Situation<'a> {
             return;
         }
         let view = self.view;
-        let copies = newest_data(view, view.specs.keys())
-            .into_iter()
-            .chain(view.backup_copies());
-        for remedy in copies
-            .filter(|copy| !copy.is_blank())
-            .filter_map(|copy| from_copy(&copy, view))
+        let copies = newest_data(view, view.specs.keys()).into_iter().chain(view.backup_copies());
+        for remedy in
+            copies.filter(|copy| !copy.is_blank()).filter_map(|copy| from_copy(&copy, view))
         {
             if out
                 .choices
@@ -562,8 +470,7 @@ impl Remedies {
             return;
         };
         let why = "a member couldn't start until its manual task is done";
-        self.not_chosen
-            .push((rebuild.job.runbook().to_owned(), why.to_owned()));
+        self.not_chosen.push((rebuild.job.runbook().to_owned(), why.to_owned()));
         self.candidates.retain(|remedy| !remedy.is_rebuild());
         if self.choices.iter().flatten().any(Remedy::is_rebuild) {
             (self.choices, self.task, self.with_discard) = (Vec::new(), None, None);
@@ -576,8 +483,7 @@ impl Remedies {
         doubt: Doubt,
     ) {
         if self.choices.is_empty() {
-            self.choices
-                .extend(choices.into_iter().filter(|choice| !choice.is_empty()));
+            self.choices.extend(choices.into_iter().filter(|choice| !choice.is_empty()));
             self.doubt = (!self.choices.is_empty()).then_some(doubt);
         }
     }

@@ -69,11 +69,7 @@ impl LastError {
             None if is_recent || view.member_process(&spec.host).is_some() => Standing::Current,
             None => Standing::Old,
         };
-        Some(Self {
-            complaint,
-            age_s,
-            standing,
-        })
+        Some(Self { complaint, age_s, standing })
     }
 
     /// The cause that it proves. That is [`Cause::Crashes`] for an error that runbook doesn't know.
@@ -166,10 +162,9 @@ fn contradiction(
             return is_back.then(|| format!("the host has the address {address} now"));
         }
         Cause::DamagedLog => (has_intact_wal(view, host) == Sight::Yes, "its WAL decodes"),
-        Cause::DamagedDatabase => (
-            has_intact_database(view, host) == Sight::Yes,
-            "its database passes verification",
-        ),
+        Cause::DamagedDatabase => {
+            (has_intact_database(view, host) == Sight::Yes, "its database passes verification")
+        }
         Cause::NoData => (wal.is_some(), "it has a WAL now"),
         Cause::Removed => {
             let mut listed = view.cluster.membership()?.iter();
@@ -216,10 +211,7 @@ mod tests {
         ] {
             let text =
                 format!("failed: listen tcp {socket}: bind: cannot assign requested address");
-            assert_eq!(
-                refused_address(&text),
-                address.map(|ip| ip.parse().unwrap())
-            );
+            assert_eq!(refused_address(&text), address.map(|ip| ip.parse().unwrap()));
         }
     }
 }

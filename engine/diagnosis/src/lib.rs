@@ -112,14 +112,8 @@ pub fn diagnose(view: &View) -> Vec<Finding> {
     }
 
     let members = view.specs.values();
-    let mut findings: Vec<_> = members
-        .flat_map(|spec| member::findings(spec, view))
-        .collect();
-    findings.extend(
-        view.specs
-            .values()
-            .filter_map(|spec| member::missing_vote(spec, view)),
-    );
+    let mut findings: Vec<_> = members.flat_map(|spec| member::findings(spec, view)).collect();
+    findings.extend(view.specs.values().filter_map(|spec| member::missing_vote(spec, view)));
     findings.extend(cluster::findings(view));
     findings.extend(by_hand::better_copies(view));
     if let Some(split) = split_brain(view)
@@ -128,10 +122,7 @@ pub fn diagnose(view: &View) -> Vec<Finding> {
         findings.push(split.finding);
     }
     // Then no one has to search for the reason.
-    if findings
-        .iter()
-        .any(|found| matches!(found.cause, Cause::PeerRefused | Cause::CutOff))
-    {
+    if findings.iter().any(|found| matches!(found.cause, Cause::PeerRefused | Cause::CutOff)) {
         for found in findings
             .iter_mut()
             .filter(|found| matches!(found.cause, Cause::NoLeader | Cause::CannotServe))
@@ -139,10 +130,7 @@ pub fn diagnose(view: &View) -> Vec<Finding> {
             found.task = None;
         }
     }
-    findings
-        .into_iter()
-        .map(|found| pod::adapt_task(found, view))
-        .collect()
+    findings.into_iter().map(|found| pod::adapt_task(found, view)).collect()
 }
 
 /// What deserves a look, but keeps no member from serving. No cause of the `findings` is repeated.
@@ -180,9 +168,7 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
         .chain(kubernetes::expired_certificates(view))
         .chain(by_hand::unused_copies(view));
     all.filter(|new| {
-        !findings
-            .iter()
-            .any(|known| (known.cause, &known.host) == (new.cause, &new.host))
+        !findings.iter().any(|known| (known.cause, &known.host) == (new.cause, &new.host))
     })
     .collect()
 }
@@ -191,9 +177,7 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
 /// a unit to keep its member from starting, so this only lists members that serve or are stopped.
 pub fn disabled_units<'a>(view: &'a View, findings: &[Finding]) -> Vec<&'a MemberSpec> {
     let is_disabled = |spec: &&MemberSpec| {
-        let mut own = findings
-            .iter()
-            .filter(|found| found.host.as_ref() == Some(&spec.host));
+        let mut own = findings.iter().filter(|found| found.host.as_ref() == Some(&spec.host));
         let facts = view.facts(&spec.host);
         own.all(|found| found.cause == Cause::Stopped)
             && facts.is_some_and(|facts| Supervisors { spec, facts }.is_disabled())
@@ -225,10 +209,7 @@ fn not_restartable(host: &HostName, view: &View) -> Option<Finding> {
     } else {
         "correct that before any member restarts"
     };
-    let evidence: BTreeSet<_> = defects
-        .iter()
-        .map(|defect| defect.what.to_owned())
-        .collect();
+    let evidence: BTreeSet<_> = defects.iter().map(|defect| defect.what.to_owned()).collect();
     let summary = "it runs, but may not serve after its next start";
     let finding = Finding::new(Cause::NotRestartable, summary);
     Some(finding.shown_by(evidence).with_task(task))
@@ -238,29 +219,14 @@ fn not_restartable(host: &HostName, view: &View) -> Option<Finding> {
 fn files_of(spec: &MemberSpec, view: &View) -> Option<Vec<String>> {
     let installation = view.installation_on_host(&spec.host)?;
     let settings = installation.start_settings();
-    let sources = settings
-        .iter()
-        .filter_map(|(_, setting)| setting.source.split(':').next());
+    let sources = settings.iter().filter_map(|(_, setting)| setting.source.split(':').next());
     let mut all = BTreeSet::from_iter(
-        sources
-            .chain(settings.files())
-            .chain(installation.unit_program())
-            .map(str::to_owned),
+        sources.chain(settings.files()).chain(installation.unit_program()).map(str::to_owned),
     );
     if let Some(service) = installation.service() {
-        all.extend(
-            service
-                .sources
-                .iter()
-                .cloned()
-                .chain(service.runtime().manifest_path()),
-        );
+        all.extend(service.sources.iter().cloned().chain(service.runtime().manifest_path()));
     }
-    Some(
-        all.into_iter()
-            .filter(|path| path.starts_with('/'))
-            .collect(),
-    )
+    Some(all.into_iter().filter(|path| path.starts_with('/')).collect())
 }
 
 /// Whether a member that serves may have a recent past that only its host knows.
@@ -268,9 +234,7 @@ fn has_history(spec: &MemberSpec, view: &View) -> bool {
     if !performance::has_just_started(&spec.host, view) {
         return performance::witness_of_elections(view).is_some_and(|(host, _)| *host == spec.host);
     }
-    let service = view
-        .installation_on_host(&spec.host)
-        .and_then(|found| found.service());
+    let service = view.installation_on_host(&spec.host).and_then(|found| found.service());
     service.is_some_and(|service| service.restarts > 0 || service.runtime().is_started_by_kubelet())
 }
 
@@ -278,11 +242,7 @@ fn has_history(spec: &MemberSpec, view: &View) -> bool {
 pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, ProbeRequest> {
     let answering = view.specs.keys().filter(|host| view.facts(host).is_some());
     let answering: Vec<_> = answering.cloned().collect();
-    let is_leaderless = view
-        .cluster
-        .members
-        .values()
-        .any(MemberProbe::has_no_leader);
+    let is_leaderless = view.cluster.members.values().any(MemberProbe::has_no_leader);
     let is_stuck = view
         .vitals
         .values()
@@ -293,12 +253,8 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
     let request = |spec: &MemberSpec| {
         let is_healthy = view.is_led(&spec.host);
         let installation = view.installation_on_host(&spec.host);
-        let settings = installation
-            .as_ref()
-            .and_then(|found| found.running_settings());
-        let current = installation
-            .as_ref()
-            .and_then(|found| found.current_settings());
+        let settings = installation.as_ref().and_then(|found| found.running_settings());
+        let current = installation.as_ref().and_then(|found| found.current_settings());
         let peers = peers(spec, &answering, &view.specs).filter(|_| tries_peers);
         let is_needed = view.facts(&spec.host).is_some()
             && (!is_healthy
@@ -351,9 +307,7 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
         })
     };
     let specs = view.specs.iter();
-    specs
-        .filter_map(|(host, spec)| Some((host.clone(), request(spec)?)))
-        .collect()
+    specs.filter_map(|(host, spec)| Some((host.clone(), request(spec)?))).collect()
 }
 
 /// Members that answer, or that run with a certificate which no one accepts.
@@ -361,15 +315,10 @@ pub(crate) fn running_members(member: &HostName, view: &View) -> usize {
     let runs = |(host, probe): &(&HostName, &MemberProbe)| {
         probe.has_no_leader()
             || matches!(probe, MemberProbe::Serving(_))
-            || view
-                .refused_certificates
-                .iter()
-                .any(|refused| refused.owner == **host)
+            || view.refused_certificates.iter().any(|refused| refused.owner == **host)
     };
     let may_vote = |(host, _): &(&HostName, &MemberProbe)| {
-        view.cluster
-            .status(host)
-            .is_none_or(|status| view.votes.has_vote(status))
+        view.cluster.status(host).is_none_or(|status| view.votes.has_vote(status))
     };
     // Members of different clusters don't vote for each other.
     let own_id = view.cluster.status(member).map(|status| status.cluster_id);

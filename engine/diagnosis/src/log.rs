@@ -18,16 +18,8 @@ const OUTLIVED_S: i64 = 60;
 /// How etcd and Go begin a panic. At a start, etcd panics if its data breaks one of its assumptions.
 const PANICS: [&str; 3] = ["\"level\":\"panic\"", "panic: ", "fatal error: "];
 /// The files with a member's data, and the packages that decode them.
-const STORAGE: [&str; 8] = [
-    "member/snap",
-    "member/wal",
-    "wal: ",
-    "walpb: ",
-    "snap: ",
-    "mvcc: ",
-    "proto: ",
-    "bbolt",
-];
+const STORAGE: [&str; 8] =
+    ["member/snap", "member/wal", "wal: ", "walpb: ", "snap: ", "mvcc: ", "proto: ", "bbolt"];
 
 /// How far back elections and slow writes count, in seconds.
 pub(crate) const RECENT_S: i64 = 600;
@@ -57,10 +49,7 @@ impl From<Fault> for Cause {
 /// The lines since the member last became ready or was stopped, the newest first.
 fn since_last_start(log: &LogFacts) -> impl Iterator<Item = &String> {
     let is_sound = |line: &&String| SOUND.iter().any(|text| line.contains(text));
-    log.notable
-        .iter()
-        .rev()
-        .take_while(move |line| !is_sound(line))
+    log.notable.iter().rev().take_while(move |line| !is_sound(line))
 }
 
 /// An error in etcd's log.
@@ -80,9 +69,7 @@ impl Complaint {
         let at_s = logged_at(line);
         let is_from_runtime = line.starts_with("fatal error: ");
         let fatal = fatal_message(line).or_else(|| is_from_runtime.then(|| line.to_owned()));
-        let is_outlived = at_s
-            .zip(end_s)
-            .is_some_and(|(at, end)| end - at > OUTLIVED_S);
+        let is_outlived = at_s.zip(end_s).is_some_and(|(at, end)| end - at > OUTLIVED_S);
         if fatal.is_none() && (is_outlived || OF_CLIENTS.iter().any(|text| line.contains(text))) {
             return None;
         }
@@ -100,12 +87,7 @@ impl Complaint {
         } else {
             cause.needs_new_data()
         };
-        Some(Self {
-            cause,
-            text: text.chars().take(300).collect(),
-            at_s,
-            is_about_data,
-        })
+        Some(Self { cause, text: text.chars().take(300).collect(), at_s, is_about_data })
     }
 }
 
@@ -171,18 +153,10 @@ pub(crate) fn recent_signals(log: &LogFacts, now: i64) -> usize {
 }
 
 fn count_recent<'a>(lines: impl Iterator<Item = &'a String>, pattern: &str, now: i64) -> usize {
-    lines
-        .filter(|line| line.contains(pattern) && logged_at(line) > Some(now - RECENT_S))
-        .count()
+    lines.filter(|line| line.contains(pattern) && logged_at(line) > Some(now - RECENT_S)).count()
 }
 
 /// Seconds since the epoch.
 fn logged_at(line: &str) -> Option<i64> {
-    Some(
-        json(line)?["ts"]
-            .as_str()?
-            .parse::<Timestamp>()
-            .ok()?
-            .as_second(),
-    )
+    Some(json(line)?["ts"].as_str()?.parse::<Timestamp>().ok()?.as_second())
 }

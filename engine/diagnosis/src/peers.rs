@@ -44,15 +44,9 @@ pub(crate) fn cut_off(spec: &MemberSpec, view: &View) -> Option<Finding> {
     }
     let host = &spec.host;
     let task = if !unresolved.is_empty() {
-        format!(
-            "make {} resolve on {host}, in DNS or in /etc/hosts",
-            unresolved.join(" and ")
-        )
+        format!("make {} resolve on {host}, in DNS or in /etc/hosts", unresolved.join(" and "))
     } else if !blocked.is_empty() {
-        format!(
-            "allow TCP from {host} to {} in firewalls and routes",
-            blocked.join(" and ")
-        )
+        format!("allow TCP from {host} to {} in firewalls and routes", blocked.join(" and "))
     } else {
         return None;
     };
@@ -98,11 +92,7 @@ fn certificate(spec: &MemberSpec, view: &View) -> Option<Finding> {
                 .push(refused.verifier.as_str());
         }
     }
-    let summary = match verifiers
-        .keys()
-        .map(|(owner, ..)| **owner == spec.host)
-        .max()?
-    {
+    let summary = match verifiers.keys().map(|(owner, ..)| **owner == spec.host).max()? {
         true => "other members refuse its certificate",
         false => "it refuses the other members' certificates",
     };
@@ -119,25 +109,15 @@ fn listener(spec: &MemberSpec, view: &View) -> Option<Finding> {
         .filter(|_| view.quorum().voters > 1)?
         .running_settings()?;
     let listed = listed_member(&spec.host, view).and_then(|member| member.peer_urls.first());
-    let dialed = listed
-        .map(String::as_str)
-        .or(settings.list("initial-advertise-peer-urls").next())?;
-    let (wanted, urls) = (
-        EndpointUrl::parse(dialed)?,
-        settings.get("listen-peer-urls")?,
-    );
-    let own: Vec<_> = urls
-        .split(',')
-        .map(EndpointUrl::parse)
-        .collect::<Option<_>>()?;
+    let dialed =
+        listed.map(String::as_str).or(settings.list("initial-advertise-peer-urls").next())?;
+    let (wanted, urls) = (EndpointUrl::parse(dialed)?, settings.get("listen-peer-urls")?);
+    let own: Vec<_> = urls.split(',').map(EndpointUrl::parse).collect::<Option<_>>()?;
     // Any other address may be translated on the way.
     let (what, task) = if own.iter().all(EndpointUrl::is_loopback)
         && wanted.ip().is_some_and(|ip| !ip.is_loopback())
     {
-        (
-            "no member can dial it",
-            "add that address to `listen-peer-urls`, and restart it",
-        )
+        ("no member can dial it", "add that address to `listen-peer-urls`, and restart it")
     } else if own.iter().all(|url| url.scheme != wanted.scheme) {
         ("only one side uses TLS", SAME_URL)
     } else {
@@ -159,11 +139,8 @@ fn logged(spec: &MemberSpec, view: &View) -> Option<Finding> {
     }
     let dialer = |line: &LogLine| {
         let entry = json(&line.text)?;
-        let is_about_peer = [
-            "rejected connection",
-            "rejected connection on peer endpoint",
-        ]
-        .contains(&entry["msg"].as_str()?);
+        let is_about_peer = ["rejected connection", "rejected connection on peer endpoint"]
+            .contains(&entry["msg"].as_str()?);
         // A remote error is the other side's refusal, and an expiry has a finding of its own.
         let error = entry["error"].as_str()?;
         let is_own = (error.starts_with("tls: ") || error.starts_with("x509: "))
@@ -177,9 +154,7 @@ fn logged(spec: &MemberSpec, view: &View) -> Option<Finding> {
                     .zip(from.ip())
                     .is_some_and(|(facts, ip)| facts.addresses.contains(&ip))
         };
-        view.specs
-            .values()
-            .find(|other| other.host != spec.host && has_address(other))
+        view.specs.values().find(|other| other.host != spec.host && has_address(other))
     };
     let mut lines = view
         .facts(&spec.host)?
@@ -199,11 +174,7 @@ fn logged(spec: &MemberSpec, view: &View) -> Option<Finding> {
             "correct the certificate or the setting that etcd names",
         ),
     };
-    Some(
-        Finding::new(Cause::PeerRefused, summary)
-            .shown_by_repeated(line)
-            .with_task(task),
-    )
+    Some(Finding::new(Cause::PeerRefused, summary).shown_by_repeated(line).with_task(task))
 }
 
 /// What etcd itself meets when it dials a running peer: a proxy, a name that doesn't resolve, a wrong URL.

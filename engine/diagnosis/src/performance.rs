@@ -21,10 +21,7 @@ pub(crate) fn stalled(host: &HostName, view: &View) -> Option<Finding> {
     let RaftRead::TimedOut { ms } = view.vitals.get(host)?.second.as_ref()?.read else {
         return None;
     };
-    let read = format!(
-        "a read through Raft got no response within {}",
-        duration(ms)
-    );
+    let read = format!("a read through Raft got no response within {}", duration(ms));
     let summary = "it knows a leader, but requests time out";
     let finding = Finding::new(Cause::CannotServe, summary).shown_by([read]);
     Some(with_reason_for_slowness(finding, host, view))
@@ -57,9 +54,7 @@ fn slow_sync(host: &HostName, view: &View) -> Option<String> {
     recent.find_map(|line| {
         let took = sync_duration(&line.text)?;
         let when = age(line.age_s.max(0));
-        Some(format!(
-            "on {host}, a sync of the WAL took {took}, {when} ago"
-        ))
+        Some(format!("on {host}, a sync of the WAL took {took}, {when} ago"))
     })
 }
 
@@ -72,10 +67,7 @@ pub(crate) fn warnings(host: &HostName, view: &View) -> Vec<Finding> {
     let mut all = vec![slow_disk(host, view), slow(host, view)];
     if let Some(metrics) = metrics(host, view) {
         all.extend([
-            metrics
-                .open_files
-                .zip(metrics.max_files)
-                .and_then(|(open, max)| few_files(open, max)),
+            metrics.open_files.zip(metrics.max_files).and_then(|(open, max)| few_files(open, max)),
             low_memory(metrics, host, view),
             many_leases(metrics),
         ]);
@@ -90,10 +82,7 @@ fn metrics<'a>(host: &HostName, view: &'a View) -> Option<&'a Metrics> {
 /// The metrics of both samples.
 fn both<'a>(host: &HostName, view: &'a View) -> Option<[&'a Metrics; 2]> {
     let vitals = view.vitals.get(host)?;
-    Some([
-        vitals.first.metrics.as_ref().ok()?,
-        vitals.second.as_ref()?.metrics.as_ref().ok()?,
-    ])
+    Some([vitals.first.metrics.as_ref().ok()?, vitals.second.as_ref()?.metrics.as_ref().ok()?])
 }
 
 fn slow(host: &HostName, view: &View) -> Option<Finding> {
@@ -105,10 +94,9 @@ fn slowness(host: &HostName, view: &View) -> Option<String> {
     let read = &view.vitals.get(host)?.second.as_ref()?.read;
     match read {
         RaftRead::TimedOut { .. } => None,
-        RaftRead::Answered { ms } if view.is_slow_read(host, read) => Some(format!(
-            "it is slow: a read through Raft takes {}",
-            duration(*ms)
-        )),
+        RaftRead::Answered { ms } if view.is_slow_read(host, read) => {
+            Some(format!("it is slow: a read through Raft takes {}", duration(*ms)))
+        }
         _ if both(host, view)?.into_iter().all(Metrics::is_backlogged) => {
             Some("writes are queuing up".to_owned())
         }
@@ -133,20 +121,14 @@ fn load(host: &HostName, view: &View) -> Vec<String> {
     let lost = listed
         .filter(|member| metrics.lost_peers.contains(&member.id))
         .map(|member| format!("it has lost its connection to `{}`", member.name));
-    lost.chain([Vec::from_iter(counts).join(", ")])
-        .filter(|line| !line.is_empty())
-        .collect()
+    lost.chain([Vec::from_iter(counts).join(", ")]).filter(|line| !line.is_empty()).collect()
 }
 
 /// The member's kinds of writes to disk, each with its limit in seconds.
 fn writes(metrics: &Metrics) -> [(&'static str, f64, Option<Durations>); 2] {
     [
         ("syncs of the WAL", thresholds::SYNC_S, metrics.syncs),
-        (
-            "commits to the database",
-            thresholds::COMMIT_S,
-            metrics.commits,
-        ),
+        ("commits to the database", thresholds::COMMIT_S, metrics.commits),
     ]
 }
 
@@ -170,10 +152,7 @@ pub fn earlier_slow_writes(view: &View) -> Vec<String> {
             )
         })
     };
-    let missed = view
-        .specs
-        .keys()
-        .filter(|host| slow_disk(host, view).is_none());
+    let missed = view.specs.keys().filter(|host| slow_disk(host, view).is_none());
     missed.filter_map(line).collect()
 }
 
@@ -191,30 +170,21 @@ pub(crate) fn slow_disk(host: &HostName, view: &View) -> Option<Finding> {
         .filter_map(|((what, limit_s, before), (.., now))| line(what, limit_s, before?, now?))
         .collect();
     (!lines.is_empty()).then(|| {
-        Finding::new(Cause::SlowDisk, "its disk is slow")
-            .shown_by(lines)
-            .with_task(FASTER_DISK)
+        Finding::new(Cause::SlowDisk, "its disk is slow").shown_by(lines).with_task(FASTER_DISK)
     })
 }
 
 pub(crate) fn few_files(open: f64, max: f64) -> Option<Finding> {
     let task = "etcd accepts no more clients once 150 are left: find the client that leaks connections with `ss -tn`, or raise `LimitNOFILE`";
     (open > max * thresholds::FILE_DESCRIPTORS).then(|| {
-        Finding::new(
-            Cause::FewFiles,
-            format!("it uses {open} of its {max} file descriptors"),
-        )
-        .with_task(task)
+        Finding::new(Cause::FewFiles, format!("it uses {open} of its {max} file descriptors"))
+            .with_task(task)
     })
 }
 
 fn low_memory(metrics: &Metrics, host: &HostName, view: &View) -> Option<Finding> {
     let (used, all) = (metrics.memory_bytes?, view.facts(host)?.memory_bytes);
-    let summary = format!(
-        "it uses {} of its host's {} of memory",
-        bytes(used as u64),
-        bytes(all)
-    );
+    let summary = format!("it uses {} of its host's {} of memory", bytes(used as u64), bytes(all));
     (all > 0 && used > all as f64 * thresholds::MEMORY).then(|| {
         Finding::new(Cause::LowMemory, summary)
             .shown_by(load(host, view))
@@ -223,24 +193,16 @@ fn low_memory(metrics: &Metrics, host: &HostName, view: &View) -> Option<Finding
 }
 
 fn many_leases(metrics: &Metrics) -> Option<Finding> {
-    let count = metrics
-        .new_leases
-        .filter(|count| *count > thresholds::LEASES)?;
+    let count = metrics.new_leases.filter(|count| *count > thresholds::LEASES)?;
     Some(
-        Finding::new(
-            Cause::ManyLeases,
-            format!("it has {count} more leases than at its start"),
-        )
-        .with_task("find the client that creates leases without revoking them"),
+        Finding::new(Cause::ManyLeases, format!("it has {count} more leases than at its start"))
+            .with_task("find the client that creates leases without revoking them"),
     )
 }
 
 /// Whether its process is so young that all its metrics are recent.
 pub(crate) fn has_just_started(host: &HostName, view: &View) -> bool {
-    let now = view.now
-        + view
-            .facts(host)
-            .map_or(0, |facts| facts.clock_offset_ms / 1000);
+    let now = view.now + view.facts(host).map_or(0, |facts| facts.clock_offset_ms / 1000);
     metrics(host, view).and_then(|metrics| metrics.started_s) > Some((now - RECENT_S) as f64)
 }
 
@@ -252,10 +214,7 @@ pub(crate) fn has_shaky_paths(view: &View) -> bool {
     all.any(|metrics| {
         let minutes = (view.now as f64 - metrics.started_s.unwrap_or(0.0)) / 60.0;
         metrics.disconnections > minutes + BY_RESTARTS
-            || view
-                .cluster
-                .serving()
-                .any(|(_, peer)| metrics.lost_peers.contains(&peer.member_id))
+            || view.cluster.serving().any(|(_, peer)| metrics.lost_peers.contains(&peer.member_id))
     })
 }
 
@@ -276,10 +235,7 @@ pub(crate) fn elections(view: &View) -> Option<Finding> {
         true => since_start,
         false => recent_elections(&view.facts(host)?.log, view.now) as f64,
     };
-    let seen = format!(
-        "`{host}` has seen {count} elections in the last {} minutes",
-        RECENT_S / 60
-    );
+    let seen = format!("`{host}` has seen {count} elections in the last {} minutes", RECENT_S / 60);
     (count > thresholds::LEADER_CHANGES).then(|| {
         Finding::new(Cause::UnstableLeader, "the leader changes often")
             .shown_by([seen])

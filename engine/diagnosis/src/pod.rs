@@ -69,9 +69,7 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
     };
     // Kubernetes keeps reporting the last known state of a pod whose node has died.
     if let Some(node) = pod.obstacles.iter().find(|found| found.is_about_node) {
-        return finding
-            .clearly_shown_by([node.what.clone()])
-            .with_task(&node.help);
+        return finding.clearly_shown_by([node.what.clone()]).with_task(&node.help);
     }
     if cause.is_about_member()
         && let Some(locked) = waits_for_lock(spec, view)
@@ -110,18 +108,11 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
             );
         }
         _ => {
-            return Finding {
-                task: cause.help().map(str::to_owned),
-                ..finding
-            };
+            return Finding { task: cause.help().map(str::to_owned), ..finding };
         }
     };
     let finding = finding
-        .clearly_shown_by(
-            pod.message
-                .iter()
-                .map(|text| format!("Kubernetes says \"{text}\"")),
-        )
+        .clearly_shown_by(pod.message.iter().map(|text| format!("Kubernetes says \"{text}\"")))
         .shown_by(last_exit(pod, view.now));
     match &error {
         Some(error) => error.support(finding).highlight([error.evidence()]),
@@ -140,11 +131,7 @@ fn failure_before_hold(spec: &MemberSpec, view: &View) -> Option<Finding> {
 
 fn stopped(spec: &MemberSpec, pod: &PodFacts, view: &View) -> Option<Finding> {
     if has_data(view, &spec.host) == Sight::No {
-        held(
-            pod,
-            Cause::NoData,
-            "down: a run has stopped its pod, and it has no data",
-        )
+        held(pod, Cause::NoData, "down: a run has stopped its pod, and it has no data")
     } else {
         held(pod, Cause::Stopped, "down: a run has stopped its pod")
     }
@@ -157,15 +144,9 @@ fn held(pod: &PodFacts, cause: Cause, summary: &str) -> Option<Finding> {
             "run {} has added the finalizer `{FINALIZER}`, so the StatefulSet can't create the pod again",
             pod.held_by.as_ref()?
         ),
-        format!(
-            "without runbook, this releases it: {}",
-            pod.release_command()
-        ),
+        format!("without runbook, this releases it: {}", pod.release_command()),
     ];
-    Some(Finding {
-        is_caused_by_run: true,
-        ..Finding::new(cause, summary).shown_by(evidence)
-    })
+    Some(Finding { is_caused_by_run: true, ..Finding::new(cause, summary).shown_by(evidence) })
 }
 
 /// Whether a pod's member doesn't respond, and waiting may be all that it needs.
@@ -182,9 +163,9 @@ pub fn is_starting(host: &HostName, view: &View) -> bool {
             pod.state == "ContainerCreating"
                 || pod.start(&facts.log, view.now) == PodStart::InProgress
         }
-        SilentCause::Refused | SilentCause::Timeout | SilentCause::Error => pod
-            .started_s
-            .is_some_and(|since| view.now - since < START_TIME_S),
+        SilentCause::Refused | SilentCause::Timeout | SilentCause::Error => {
+            pod.started_s.is_some_and(|since| view.now - since < START_TIME_S)
+        }
         _ => false,
     }
 }
@@ -194,10 +175,7 @@ fn down(pod: &PodFacts, log: &LogFacts, error: Option<&LastError>, now: i64) -> 
         let summary = format!("down: its pod's state is {}", pod.state);
         return Finding::new(Cause::PodFails, summary).with_task(describe(pod));
     }
-    let recent_exit = pod
-        .last_exit
-        .as_ref()
-        .filter(|exit| exit.at_s >= Some(now - RECENT_S));
+    let recent_exit = pod.last_exit.as_ref().filter(|exit| exit.at_s >= Some(now - RECENT_S));
     if recent_exit.is_some_and(|exit| exit.reason == "OOMKilled") {
         return Finding::new(Cause::LowMemory, "down: it was killed for lack of memory")
             .with_task("raise the memory limit in the StatefulSet");
@@ -216,17 +194,12 @@ fn down(pod: &PodFacts, log: &LogFacts, error: Option<&LastError>, now: i64) -> 
 }
 
 fn describe(pod: &PodFacts) -> String {
-    format!(
-        "look at the events in `kubectl describe pod {} -n {}`",
-        pod.name, pod.namespace
-    )
+    format!("look at the events in `kubectl describe pod {} -n {}`", pod.name, pod.namespace)
 }
 
 fn last_exit(pod: &PodFacts, now: i64) -> Option<String> {
     let exit = pod.last_exit.as_ref()?;
-    let when = exit
-        .at_s
-        .map(|at_s| format!(" {} ago", age((now - at_s).max(0))));
+    let when = exit.at_s.map(|at_s| format!(" {} ago", age((now - at_s).max(0))));
     Some(format!(
         "its container exited with code {} ({}){}",
         exit.code,
@@ -237,16 +210,10 @@ fn last_exit(pod: &PodFacts, now: i64) -> Option<String> {
 
 /// For a member that runs now.
 pub(crate) fn restarts(pod: &PodFacts, now: i64) -> Option<Finding> {
-    pod.last_exit
-        .as_ref()?
-        .at_s
-        .filter(|at_s| now - at_s <= RECENT_S)?;
+    pod.last_exit.as_ref()?.at_s.filter(|at_s| now - at_s <= RECENT_S)?;
     Some(
-        Finding::new(
-            Cause::Restarted,
-            "the kubelet has started its container again",
-        )
-        .shown_by(last_exit(pod, now)),
+        Finding::new(Cause::Restarted, "the kubelet has started its container again")
+            .shown_by(last_exit(pod, now)),
     )
 }
 
@@ -264,17 +231,8 @@ fn restores_itself(host: &HostName, view: &View) -> bool {
 }
 
 fn lacks_certificate(finding: &Finding, view: &View) -> bool {
-    let probe = finding
-        .host
-        .as_ref()
-        .and_then(|host| view.cluster.members.get(host));
-    matches!(
-        probe,
-        Some(MemberProbe::Silent {
-            cause: SilentCause::NoCertificate,
-            ..
-        })
-    )
+    let probe = finding.host.as_ref().and_then(|host| view.cluster.members.get(host));
+    matches!(probe, Some(MemberProbe::Silent { cause: SilentCause::NoCertificate, .. }))
 }
 
 /// Replaces a task that is meant for hosts, and gives one to findings that a run would repair there.

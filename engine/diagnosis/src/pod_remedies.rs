@@ -22,16 +22,11 @@ impl<'a> Situation<'a> {
     /// The one rule for pods that have failed: read their PVCs, and let the data decide.
     pub(crate) fn read_pvcs(&self) -> Option<Remedy> {
         let view = self.view;
-        let mut failed = [MemberState::Lost, MemberState::Fails]
-            .map(|state| self.in_state(state))
-            .concat();
+        let mut failed =
+            [MemberState::Lost, MemberState::Fails].map(|state| self.in_state(state)).concat();
         failed.retain(|host| {
             has_unread_pvc(host, view)
-                && view
-                    .cluster
-                    .members
-                    .get(host)
-                    .is_some_and(MemberProbe::is_down)
+                && view.cluster.members.get(host).is_some_and(MemberProbe::is_down)
         });
         if view.cluster.serving().next().is_none() {
             // A member that waits for quorum without responding may have the newest data, too.
@@ -52,10 +47,8 @@ impl<'a> Situation<'a> {
         if failed.is_empty() || failed.iter().any(cannot_join) || !self.can_restart_pods(&failed) {
             return None;
         }
-        let effect = format!(
-            "stops {}, so that the PVC can be read; it changes no data",
-            names(&failed)
-        );
+        let effect =
+            format!("stops {}, so that the PVC can be read; it changes no data", names(&failed));
         let members = owned(&failed);
         Some(Remedy::new(Job::ReadFailed { members }, effect))
     }
@@ -80,9 +73,7 @@ impl<'a> Situation<'a> {
             ..Remedies::default()
         };
         // One command rolls all pods back. The next look finds the other pods that are stuck.
-        let mut stuck = self
-            .hosts(|cause| cause == Cause::UnfinishedRollout)
-            .into_iter();
+        let mut stuck = self.hosts(|cause| cause == Cause::UnfinishedRollout).into_iter();
         if let Some(command) = stuck.find_map(|host| rollout::way_back(host, view)) {
             return Some(with_command(None, command));
         }
@@ -92,9 +83,7 @@ impl<'a> Situation<'a> {
         }
 
         // Reading the PVCs would hold all pods for a rebuild that is then refused.
-        let holds_all = self
-            .read_pvcs()
-            .is_some_and(|remedy| remedy.job == Job::ReadClaims);
+        let holds_all = self.read_pvcs().is_some_and(|remedy| remedy.job == Job::ReadClaims);
         let mut pods = view.specs.keys().filter_map(|host| view.pod(host));
         let command = pods.find_map(|pod| pod.end_own_recovery.clone())?;
         holds_all.then(|| with_command(Some(OWN_RECOVERY_TASK), command))
@@ -110,13 +99,7 @@ impl<'a> Situation<'a> {
         }
         // A pod that doesn't exist can't be held, and its PVC may have the newest data.
         let lacks_pod = view.hosts.values().any(|answer| {
-            matches!(
-                answer,
-                Err(HostError::Kubectl {
-                    fault: KubectlFault::NotFound,
-                    ..
-                })
-            )
+            matches!(answer, Err(HostError::Kubectl { fault: KubectlFault::NotFound, .. }))
         });
         let is_any_down = view.cluster.members.values().any(MemberProbe::is_down);
         let must_stop_all = is_any_down && view.cluster.serving().next().is_none();

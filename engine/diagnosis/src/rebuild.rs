@@ -26,35 +26,24 @@ const CHOOSE_COPY: &str =
     "choose the copy to continue with, and run its command; no copy is changed or deleted";
 
 /// The plan of a remedy says more exactly what this override gives up.
-pub const DISCARD: Override = (
-    DISCARD_DATA,
-    "writes that are only in the discarded data are lost",
-);
+pub const DISCARD: Override = (DISCARD_DATA, "writes that are only in the discarded data are lost");
 /// So does the plan of a restore over a cluster that serves.
 pub const WRITES_SINCE_BACKUP: &str = "every write since the backup is lost";
 const WITH_HOLES: Override = (DISCARD_DATA, "you accept data that may lack writes");
-const BEHIND_ANOTHER: Override = (
-    "behind-another",
-    "the writes that only the other members have are lost",
-);
+const BEHIND_ANOTHER: Override =
+    ("behind-another", "the writes that only the other members have are lost");
 const SEVERAL_CLUSTERS: Override = ("several-clusters", "all hosts become one cluster");
 const CORRUPT_SNAPSHOT: Override = (
     "corrupt-snapshot",
     "you accept data from the time of a CORRUPT alarm, which may be the wrong copy",
 );
-const CLOCK_SKEW: Override = (
-    "clock-skew",
-    "a member whose clock is wrong may refuse certificates",
-);
-const WITHOUT_BUMP: Override = (
-    "without-bump",
-    "Kubernetes' controllers and kubelets have to be restarted afterwards",
-);
+const CLOCK_SKEW: Override =
+    ("clock-skew", "a member whose clock is wrong may refuse certificates");
+const WITHOUT_BUMP: Override =
+    ("without-bump", "Kubernetes' controllers and kubelets have to be restarted afterwards");
 const OTHER_CLUSTER: Override = ("other-cluster", "the cluster gets the data of another one");
-const WITHOUT_HASH: Override = (
-    "without-hash",
-    "you accept a copied database, which has no checksum",
-);
+const WITHOUT_HASH: Override =
+    ("without-hash", "you accept a copied database, which has no checksum");
 
 /// The task if no data was found. It names its command, because it also ends the refusals of others.
 pub fn pass_snapshot() -> String {
@@ -70,9 +59,7 @@ pub(crate) fn rebuild(view: &View, out: &mut Remedies) {
     let mut members = newest_data(view, view.specs.keys());
     // An operator who names a snapshot has chosen it over a database with holes.
     let passed_over: Vec<_> = members
-        .extract_if(.., |copy| {
-            view.has_named_backup() && !copy.holes().is_empty()
-        })
+        .extract_if(.., |copy| view.has_named_backup() && !copy.holes().is_empty())
         .collect();
     let sources = histories(
         members
@@ -84,11 +71,8 @@ pub(crate) fn rebuild(view: &View, out: &mut Remedies) {
     out.rival = rival(&sources, view);
     if out.rival.is_some() {
         // The list has the commands for found directories.
-        let usable = sources
-            .iter()
-            .filter(|copy| !copy.is_blank() && copy.directory().is_none());
-        out.choices
-            .extend(usable.filter_map(|copy| Some(vec![from_copy(copy, view)?])));
+        let usable = sources.iter().filter(|copy| !copy.is_blank() && copy.directory().is_none());
+        out.choices.extend(usable.filter_map(|copy| Some(vec![from_copy(copy, view)?])));
         out.task = Some(CHOOSE_COPY.to_owned());
         return;
     }
@@ -131,9 +115,7 @@ pub(crate) fn rebuild(view: &View, out: &mut Remedies) {
             out.candidates.extend(from_copy(only, view));
         }
         several => {
-            let each = several
-                .iter()
-                .map(|copy| Vec::from_iter(from_copy(copy, view)));
+            let each = several.iter().map(|copy| Vec::from_iter(from_copy(copy, view)));
             out.choices.extend(each);
             out.task = Some(DECIDE.to_owned());
             out.with_discard = despite_holes(several).and_then(|copy| from_copy(copy, view));
@@ -152,27 +134,23 @@ fn explain_other_runbook(
 ) {
     let (runbook, why) = match (chosen.and_then(DataCopy::disk_host), best_member) {
         (Some(_), _) => match view.backups.first() {
-            Some(backup) => (
-                Job::RESTORE,
-                format!("the backup is at revision {}", backup.revision),
-            ),
+            Some(backup) => {
+                (Job::RESTORE, format!("the backup is at revision {}", backup.revision))
+            }
             None => return,
         },
         (None, Some(data)) => {
             // In case the backup can't be restored.
-            out.choices.push(Vec::from_iter(
-                from_copy(data, view).filter(|_| !data.is_blank()),
-            ));
+            out.choices.push(Vec::from_iter(from_copy(data, view).filter(|_| !data.is_blank())));
             let (name, at) = (data.source, data.position());
             (
                 Job::RECOVER_MAJORITY,
                 format!("the newest data on a disk is older: {name} is at {at}"),
             )
         }
-        (None, None) => (
-            Job::RECOVER_MAJORITY,
-            "no intact database was found on a disk".to_owned(),
-        ),
+        (None, None) => {
+            (Job::RECOVER_MAJORITY, "no intact database was found on a disk".to_owned())
+        }
     };
     out.not_chosen.push((runbook.to_owned(), why));
 }
@@ -187,9 +165,8 @@ fn is_locked_out(copy: &DataCopy<'_>, view: &View) -> bool {
 fn despite_holes<'s, 'a>(sources: &'s [DataCopy<'a>]) -> Option<&'s DataCopy<'a>> {
     let (sound, salvaged): (Vec<_>, Vec<_>) =
         sources.iter().partition(|copy| copy.holes().is_empty());
-    let best = salvaged
-        .into_iter()
-        .max_by_key(|copy| (copy.database.revision, copy.database.keys))?;
+    let best =
+        salvaged.into_iter().max_by_key(|copy| (copy.database.revision, copy.database.keys))?;
     let is_earlier = |copy: &DataCopy<'_>| {
         best.is_related(copy) && copy.database.revision <= best.database.revision
     };
@@ -214,16 +191,9 @@ pub(crate) fn rival(sources: &[DataCopy<'_>], view: &View) -> Option<Rival> {
         all if all.iter().any(is_new) => Some(Rival::Undecided),
         // A member's own data is later than any backup of it, whatever the files' times say.
         [best] if !is_chosen && (best.host().is_none() || best.is_blank()) => {
-            let written_s = if best.is_blank() {
-                None
-            } else {
-                view.written_s(best)
-            };
+            let written_s = if best.is_blank() { None } else { view.written_s(best) };
             let unread = unread_copies(view, written_s);
-            unread
-                .iter()
-                .any(|copy| copy.is_promising)
-                .then_some(Rival::Undecided)
+            unread.iter().any(|copy| copy.is_promising).then_some(Rival::Undecided)
         }
         _ => None,
     }
@@ -235,8 +205,7 @@ pub(crate) fn separate(view: &View) -> Remedies {
     let mut out = Remedies::default();
     if view.has_named_backup() {
         let named = view.backup_copies();
-        out.candidates
-            .extend(named.filter_map(|copy| from_copy(&copy, view)));
+        out.candidates.extend(named.filter_map(|copy| from_copy(&copy, view)));
     } else {
         rebuild(view, &mut out);
         out.choices.insert(0, std::mem::take(&mut out.candidates));
@@ -268,10 +237,7 @@ pub(crate) fn between_hashes(view: &View) -> Vec<Vec<Remedy>> {
     let mut by_hash: BTreeMap<u32, Vec<Remedy>> = BTreeMap::new();
     for (host, status) in view.cluster.serving() {
         if let Some((hash, copy)) = status.hash.zip(view.usable_data(host)) {
-            by_hash
-                .entry(hash.hash)
-                .or_default()
-                .extend(from_copy(&copy, view));
+            by_hash.entry(hash.hash).or_default().extend(from_copy(&copy, view));
         }
     }
     by_hash.into_values().collect()
@@ -280,17 +246,13 @@ pub(crate) fn between_hashes(view: &View) -> Vec<Vec<Remedy>> {
 /// What has to happen before it is known what a host's disk has.
 pub(crate) fn reading_task(host: &HostName, view: &View) -> Option<String> {
     if view.missing_mount(host).is_some() {
-        return Some(format!(
-            "mount the volume of {host}: its data may be the newest"
-        ));
+        return Some(format!("mount the volume of {host}: its data may be the newest"));
     }
     match view.stored.get(host) {
         _ if view.cluster.status(host).is_some() || view.stranded_dir(host).is_some() => None,
         // The run compares it before it stops anything.
         _ if view.is_read_in_run(host) => None,
-        Some(Err(_)) => Some(format!(
-            "make the data of {host} readable: it may be the newest"
-        )),
+        Some(Err(_)) => Some(format!("make the data of {host} readable: it may be the newest")),
         Some(Ok(stored)) if !stored.is_partial => None,
         None if !view.data_dir(host)?.has_member => None,
         _ => Some(format!(
@@ -328,11 +290,7 @@ pub(crate) fn from_copy(copy: &DataCopy<'_>, view: &View) -> Option<Remedy> {
     };
     let mut others = view
         .held_copies()
-        .chain(
-            view.specs
-                .keys()
-                .filter_map(|host| salvaged_copy(view, host)),
-        )
+        .chain(view.specs.keys().filter_map(|host| salvaged_copy(view, host)))
         .chain(found::in_state(view, CopyState::competes))
         .chain(view.backup_copies());
     let gap = others.find_map(|other| Gap::between(copy, &other).filter(|gap| gap.needs_consent));
@@ -378,11 +336,7 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
         SEVERAL_CLUSTERS,
         BEHIND_ANOTHER,
         WITHOUT_BUMP,
-        if data.holes().is_empty() {
-            DISCARD
-        } else {
-            WITH_HOLES
-        },
+        if data.holes().is_empty() { DISCARD } else { WITH_HOLES },
     ]);
     remedy
 }
@@ -390,11 +344,8 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
 fn recovery_job(host: &HostName, data: &DataCopy<'_>, view: &View) -> Job {
     let first_pod = PodOrder::from_view(view).and_then(|order| order.first());
     let named = view.backups.iter().find(|backup| backup.is_named);
-    let is_base = |path: &String| {
-        data.base
-            .as_ref()
-            .is_some_and(|base| base.backups().contains(path))
-    };
+    let is_base =
+        |path: &String| data.base.as_ref().is_some_and(|base| base.backups().contains(path));
     Job::RecoverMajority {
         survivor: host.clone(),
         first: first_pod.filter(|first| *first != host).cloned(),
@@ -414,10 +365,7 @@ fn restore(backup: &KnownBackup, view: &View) -> Remedy {
         without: Vec::new(),
     };
     let mut remedy = Remedy::new(job, format!("restores the backup {}", backup.id));
-    remedy.add_loss(&format!(
-        "writes after revision {} are lost",
-        backup.revision
-    ));
+    remedy.add_loss(&format!("writes after revision {} are lost", backup.revision));
     remedy.may_override.extend([
         (ATTESTED_DEAD, risk_of_attesting(view)),
         ("restore-over-live", if_running),

@@ -51,10 +51,7 @@ pub struct Unfit {
 
 impl From<String> for Unfit {
     fn from(reason: String) -> Self {
-        Self {
-            on_screen: reason.clone(),
-            reason,
-        }
+        Self { on_screen: reason.clone(), reason }
     }
 }
 
@@ -111,10 +108,7 @@ impl Doubt {
             }
             Self::MayHaveLeft(_) | Self::MayStillServe(_) => return self.whole_task().into(),
         };
-        Task {
-            text: self.whole_task(),
-            on_screen: Some(on_screen),
-        }
+        Task { text: self.whole_task(), on_screen: Some(on_screen) }
     }
 
     fn whole_task(&self) -> String {
@@ -192,10 +186,8 @@ const OPEN_ACCESS: Override = (
     "authentication is off afterwards, and any writes that only other copies have are lost",
 );
 
-const V2_KEYS: Override = (
-    DISCARD.0,
-    "the keys of the v2 API are lost, and any writes that only other copies have",
-);
+const V2_KEYS: Override =
+    (DISCARD.0, "the keys of the v2 API are lost, and any writes that only other copies have");
 
 const OPEN_ACCESS_AND_V2_KEYS: Override = (
     DISCARD.0,
@@ -203,15 +195,10 @@ const OPEN_ACCESS_AND_V2_KEYS: Override = (
 );
 
 /// A single member that serves has no other copy to lose writes of.
-const LATE_WRITES: Override = (
-    DISCARD.0,
-    "writes that clients make between its snapshot and its stop are lost",
-);
+const LATE_WRITES: Override =
+    (DISCARD.0, "writes that clients make between its snapshot and its stop are lost");
 
-const WITH_HOOKS: Override = (
-    STOP_HOOK,
-    "the pods' `preStop` hooks run, and can't be undone",
-);
+const WITH_HOOKS: Override = (STOP_HOOK, "the pods' `preStop` hooks run, and can't be undone");
 
 impl Remedy {
     pub(crate) fn new(job: Job, effect: impl Into<String>) -> Self {
@@ -233,10 +220,7 @@ impl Remedy {
     }
 
     pub(crate) fn replace(member: &HostName, also: &[&HostName], effect: String) -> Self {
-        let job = Job::Replace {
-            member: member.clone(),
-            also: owned(also),
-        };
+        let job = Job::Replace { member: member.clone(), also: owned(also) };
         Self::new(job, effect)
     }
 
@@ -301,11 +285,7 @@ impl Remedy {
                 (false, _) => V2_KEYS,
             });
         } else if discards && !needed.contains(&DISCARD) {
-            needed.push(if plan.members.len() == 1 && !loses {
-                LATE_WRITES
-            } else {
-                DISCARD
-            });
+            needed.push(if plan.members.len() == 1 && !loses { LATE_WRITES } else { DISCARD });
         }
         Ok(needed)
     }

@@ -139,10 +139,7 @@ impl<'a> Situation<'a> {
     }
 
     fn causes(&self, host: &HostName) -> impl Iterator<Item = Cause> {
-        let own = self
-            .findings
-            .iter()
-            .filter(move |found| found.host.as_ref() == Some(host));
+        let own = self.findings.iter().filter(move |found| found.host.as_ref() == Some(host));
         own.map(|found| found.cause)
     }
 
@@ -158,39 +155,23 @@ impl<'a> Situation<'a> {
 
     /// The hosts that have a finding whose cause fits, in the order of their names.
     pub fn hosts(&self, fits: impl Fn(Cause) -> bool) -> Vec<&'a HostName> {
-        self.view
-            .specs
-            .keys()
-            .filter(|host| self.causes(host).any(&fits))
-            .collect()
+        self.view.specs.keys().filter(|host| self.causes(host).any(&fits)).collect()
     }
 
     pub fn in_state(&self, state: MemberState) -> Vec<&'a HostName> {
-        self.view
-            .specs
-            .keys()
-            .filter(|host| self.state(host) == state)
-            .collect()
+        self.view.specs.keys().filter(|host| self.state(host) == state).collect()
     }
 
     /// Whether something that no new data would mend may explain why running members don't serve.
     pub fn has_cause_outside_data(&self) -> bool {
         let view = self.view;
-        let has_defect = view
-            .inspection
-            .iter()
-            .flat_map(Inspection::defects)
-            .next()
-            .is_some();
+        let has_defect = view.inspection.iter().flat_map(Inspection::defects).next().is_some();
         let has_slow_disk = view.specs.keys().any(|host| has_slow_disk(host, view));
         // A member that replies with an error has said what it lacks, such as a usable key.
         let reports_error = view.cluster.members.values().any(|probe| {
             matches!(
                 probe,
-                MemberProbe::Silent {
-                    cause: SilentCause::Tls | SilentCause::Error,
-                    ..
-                }
+                MemberProbe::Silent { cause: SilentCause::Tls | SilentCause::Error, .. }
             )
         });
         let causes = [
@@ -291,17 +272,13 @@ impl<'a> Situation<'a> {
 
     fn state_if_down(&self, host: &HostName) -> MemberState {
         let has = |wanted| self.causes(host).any(|cause| cause == wanted);
-        let service = self
-            .view
-            .installation_on_host(host)
-            .and_then(|found| found.service());
+        let service = self.view.installation_on_host(host).and_then(|found| found.service());
         let has_given_up =
             service.is_some_and(|service| !service.is_running() && service.problem.is_none());
         let was_started = self.was_started(host);
         // A blocked path doesn't keep a member from starting.
-        let has_own_cure = self
-            .causes(host)
-            .any(|cause| cause.need() == Need::OwnCure && cause != Cause::CutOff);
+        let has_own_cure =
+            self.causes(host).any(|cause| cause.need() == Need::OwnCure && cause != Cause::CutOff);
         let is_untested = matches!(self.hint(host), Some(Hint::Outdated | Hint::DisputedData));
         let is_worth_a_start =
             has(Cause::Stopped) || has(Cause::WrongOwner) || has_given_up || is_untested;

@@ -23,10 +23,7 @@ use crate::{Cause, Finding};
 const REJECTIONS: [(&str, &str); 2] = [
     ("request cluster ID mismatch", "remote-peer-server-name"),
     // A cluster that is founded twice with the same configuration gets the same cluster ID.
-    (
-        "failed to find remote peer in cluster",
-        "remote-peer-id-from",
-    ),
+    ("failed to find remote peer in cluster", "remote-peer-id-from"),
 ];
 /// For so long after a rebuild, a quick `status` also looks for hosts that have returned.
 const WATCHED_S: i64 = 30 * 24 * 3600;
@@ -64,18 +61,11 @@ pub fn split_brain(view: &View) -> Option<SplitBrain> {
     addresses.retain(|address| is_unknown(*address, view));
     let addresses: Vec<_> = addresses.iter().map(IpAddr::to_string).collect();
     let count = last_rejections.len().max(addresses.len());
-    let who = if count == 1 {
-        "a member".to_owned()
-    } else {
-        format!("{count} members")
-    };
+    let who = if count == 1 { "a member".to_owned() } else { format!("{count} members") };
     let place = if addresses.is_empty() {
         "etcd doesn't log the callers' addresses".to_owned()
     } else {
-        format!(
-            "the hosts that connect to the peer port include {}",
-            addresses.join(", ")
-        )
+        format!("the hosts that connect to the peer port include {}", addresses.join(", "))
     };
     let summary = format!("possible split brain: etcd keeps rejecting {who} of another cluster");
     let task = "add the other cluster's hosts to `-i` or to the inventory, to compare both clusters' data; if you are sure that their data is obsolete, stop etcd on those hosts";
@@ -119,10 +109,7 @@ fn is_unknown(address: IpAddr, view: &View) -> bool {
     let mut hosts = view.hosts.values().flatten();
     !address.is_loopback()
         && !hosts.any(|facts| facts.addresses.contains(&address))
-        && view
-            .specs
-            .values()
-            .all(|spec| spec.peer_address() != address.to_string())
+        && view.specs.values().all(|spec| spec.peer_address() != address.to_string())
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -143,9 +130,7 @@ impl RejectedPeer {
             let cluster = id_after("request cluster ID mismatch (got ").map(Self::WithClusterId);
             return cluster.or_else(|| id_after("failed to find member ").map(Self::WithMemberId));
         };
-        let (_, field) = REJECTIONS
-            .iter()
-            .find(|(message, _)| entry["msg"] == *message)?;
+        let (_, field) = REJECTIONS.iter().find(|(message, _)| entry["msg"] == *message)?;
         Some(Self::WithMemberId(id(entry[field].as_str()?)?))
     }
 

@@ -34,12 +34,9 @@ const BACKOFF: &str = "CrashLoopBackOff";
 
 /// Whether the member's last starts have failed, whatever etcd has printed.
 pub(crate) fn keeps_failing(host: &HostName, view: &View) -> bool {
-    view.specs
-        .get(host)
-        .zip(view.facts(host))
-        .is_some_and(|(spec, facts)| {
-            facts.log.crash_loop().is_some() || Supervisors { spec, facts }.is_backing_off()
-        })
+    view.specs.get(host).zip(view.facts(host)).is_some_and(|(spec, facts)| {
+        facts.log.crash_loop().is_some() || Supervisors { spec, facts }.is_backing_off()
+    })
 }
 
 /// Whether at least its last start has failed. A signal isn't a failure of the member.
@@ -99,29 +96,16 @@ impl<'a> Supervisors<'a> {
         let is_orderly = |line: &&LogLine| {
             line.text.starts_with("Started ") || line.text.starts_with("Stopping ")
         };
-        let telling = [
-            "process exited",
-            "timed out",
-            "OOM",
-            "oom",
-            "repeated too quickly",
-        ];
-        self.lines(Speaker::Systemd, i64::MAX)
-            .take_while(move |line| !is_orderly(line))
-            .filter(move |line| {
-                telling
-                    .iter()
-                    .chain(&UNIT_FAILURES)
-                    .any(|text| line.text.contains(text))
-            })
+        let telling = ["process exited", "timed out", "OOM", "oom", "repeated too quickly"];
+        self.lines(Speaker::Systemd, i64::MAX).take_while(move |line| !is_orderly(line)).filter(
+            move |line| telling.iter().chain(&UNIT_FAILURES).any(|text| line.text.contains(text)),
+        )
     }
 
     /// systemd's line with the exit status or signal, unless someone has stopped the unit since.
     pub fn last_exit(&self) -> Option<String> {
         let mut complaints = self.unit_complaints();
-        complaints
-            .find(|line| line.text.contains("process exited"))
-            .map(quote)
+        complaints.find(|line| line.text.contains("process exited")).map(quote)
     }
 
     /// Whether the member has a systemd unit that won't start it after a reboot.
@@ -147,20 +131,14 @@ impl<'a> Supervisors<'a> {
 
     fn is_backing_off(&self) -> bool {
         self.is_wanted_pod()
-            && self
-                .lines(Speaker::Kubelet, REPEATED_S)
-                .any(|line| line.text.contains(BACKOFF))
+            && self.lines(Speaker::Kubelet, REPEATED_S).any(|line| line.text.contains(BACKOFF))
     }
 
     pub fn kubelet(&self, view: &View) -> Option<Finding> {
         if !Runtime::of_service(self.facts, &self.spec.unit).is_started_by_kubelet() {
             return None;
         }
-        let kubelet = self
-            .facts
-            .services
-            .get(KUBELET)
-            .filter(|kubelet| kubelet.exists)?;
+        let kubelet = self.facts.services.get(KUBELET).filter(|kubelet| kubelet.exists)?;
         if let Some(unit) = &self.facts.log.paused_supervisor {
             return Some(paused(unit));
         }
@@ -188,10 +166,7 @@ impl<'a> Supervisors<'a> {
             );
         };
 
-        let outside = Path::new(manifest)
-            .ancestors()
-            .nth(2)
-            .and_then(Path::to_str);
+        let outside = Path::new(manifest).ancestors().nth(2).and_then(Path::to_str);
         let outside = outside.filter(|_| !is_looping && is_plain_path(manifest));
         let guide = how_to_set_up_nodes(view).map(|task| format!("; {task}"));
         Some(
@@ -228,12 +203,9 @@ impl<'a> Supervisors<'a> {
     /// Why a member that is down doesn't get as far as running etcd.
     pub fn obstacle(&self, view: &View) -> Option<Finding> {
         if self.is_wanted_pod() {
-            let line = self
-                .lines(Speaker::Kubelet, REPEATED_S)
-                .next()
-                .filter(|line| {
-                    !line.text.contains(BACKOFF) && !line.text.contains("Probe failed")
-                })?;
+            let line = self.lines(Speaker::Kubelet, REPEATED_S).next().filter(|line| {
+                !line.text.contains(BACKOFF) && !line.text.contains("Probe failed")
+            })?;
             let lacks_image = ["ErrImage", "ImagePull", "InvalidImageName"]
                 .iter()
                 .any(|text| line.text.contains(text));
@@ -248,9 +220,7 @@ impl<'a> Supervisors<'a> {
                 ),
             };
             return Some(
-                Finding::new(Cause::PodFails, summary)
-                    .shown_by([quote(line)])
-                    .with_task(task),
+                Finding::new(Cause::PodFails, summary).shown_by([quote(line)]).with_task(task),
             );
         }
         // Without quorum, every start of a unit that waits for readiness times out.
@@ -259,10 +229,8 @@ impl<'a> Supervisors<'a> {
             UNIT_FAILURES.iter().any(|text| line.text.contains(text))
                 || can_get_ready && line.text.contains("start operation timed out")
         };
-        let task = format!(
-            "fix what systemd names; `systemctl status {}` shows more",
-            self.spec.unit
-        );
+        let task =
+            format!("fix what systemd names; `systemctl status {}` shows more", self.spec.unit);
         // An earlier attempt may have had another problem.
         self.unit_complaints().take(3).any(is_failure).then(|| {
             Finding::new(Cause::UnitFails, "can't run: systemd can't start it").with_task(task)
@@ -271,24 +239,17 @@ impl<'a> Supervisors<'a> {
 
     /// For a member that is down, and whose own log doesn't say why.
     pub fn killer(&self, now: i64) -> Option<Finding> {
-        let signal = self
-            .facts
-            .log
-            .crash_loop()
-            .filter(|how| how.contains("code=killed"));
+        let signal = self.facts.log.crash_loop().filter(|how| how.contains("code=killed"));
         if !self.is_backing_off() && signal.is_none() {
             return None;
         }
         if let Some(line) = self.out_of_memory() {
             return Some(
-                Finding::new(
-                    Cause::LowMemory,
-                    "can't run: it is killed for lack of memory",
-                )
-                .shown_by([quote(line)])
-                .with_task(
-                    "raise the memory limit of its unit or pod, or give the host more memory",
-                ),
+                Finding::new(Cause::LowMemory, "can't run: it is killed for lack of memory")
+                    .shown_by([quote(line)])
+                    .with_task(
+                        "raise the memory limit of its unit or pod, or give the host more memory",
+                    ),
             );
         }
         let (summary, task) = match signal {
@@ -324,12 +285,7 @@ impl<'a> Supervisors<'a> {
     /// Why a member that runs doesn't answer.
     pub fn hang(&self, view: &View) -> Option<Finding> {
         let pid = view.member_process(&self.spec.host)?.pid;
-        let process = self
-            .facts
-            .log
-            .processes
-            .iter()
-            .find(|process| process.pid == pid)?;
+        let process = self.facts.log.processes.iter().find(|process| process.pid == pid)?;
         if process.is_paused {
             let task = format!(
                 "let it continue with `kill -CONT {pid}`, or `systemctl thaw` if its unit is frozen"
@@ -342,13 +298,7 @@ impl<'a> Supervisors<'a> {
     /// For a member that runs now. Restarts that someone has asked for don't count.
     pub fn restarts(&self) -> Option<Finding> {
         let service = self.facts.services.get(&self.spec.unit)?;
-        if self
-            .facts
-            .container
-            .as_ref()
-            .is_some_and(|found| found.is_held)
-            && !service.enabled
-        {
+        if self.facts.container.as_ref().is_some_and(|found| found.is_held) && !service.enabled {
             let summary = "someone has started its container after a run had stopped it, so it won't start at boot";
             return Some(
                 Finding::new(Cause::Restarted, summary)
@@ -361,8 +311,7 @@ impl<'a> Supervisors<'a> {
             .filter(|line| is_automatic && line.text.contains("ain process exited"));
         let exits: Vec<_> = exits.collect();
         let last = exits.first().copied().or_else(|| {
-            self.lines(Speaker::Kubelet, RECENT_S)
-                .find(|line| line.text.contains(BACKOFF))
+            self.lines(Speaker::Kubelet, RECENT_S).find(|line| line.text.contains(BACKOFF))
         })?;
         let times = match exits.len() {
             0 | 1 => String::new(),

@@ -94,10 +94,7 @@ fn has_waited_since_start(host: &HostName, view: &View) -> bool {
     if let Some(since_s) = view.pod(host).and_then(|pod| pod.started_s) {
         let is_silent = matches!(
             view.cluster.members.get(host),
-            Some(MemberProbe::Silent {
-                cause: SilentCause::NoLeader,
-                ..
-            })
+            Some(MemberProbe::Silent { cause: SilentCause::NoLeader, .. })
         );
         return is_silent && view.now - since_s >= PATIENCE_S;
     }
@@ -109,9 +106,7 @@ fn has_waited_since_start(host: &HostName, view: &View) -> bool {
     });
     // systemd ends a start that doesn't get ready, and begins the next.
     let own_ms = facts.process_ages_ms.get(&process.pid).copied();
-    let service = view
-        .installation_on_host(host)
-        .and_then(|found| found.service());
+    let service = view.installation_on_host(host).and_then(|found| found.service());
     let is_timing_out =
         service.is_some_and(|unit| unit.active == "activating" && unit.restarts > 1);
     has_never_served && (own_ms >= Some(PATIENCE_S * 1000) || is_timing_out)

@@ -15,9 +15,8 @@ use crate::{pod, split_brain};
 
 /// Each line has what wasn't checked, its hosts, and the reason.
 pub fn not_checked(view: &View) -> Vec<String> {
-    let mut lines = by_host(view, |host| {
-        [gaps_in_health(host, view), gaps_in_data(host, view)].concat()
-    });
+    let mut lines =
+        by_host(view, |host| [gaps_in_health(host, view), gaps_in_data(host, view)].concat());
     lines.extend(view.inspection.iter().flat_map(Inspection::unchecked));
     lines.extend(gaps_in_cluster(view));
     if let Some(Err(why)) = &view.largest_prefixes {
@@ -85,10 +84,7 @@ fn gaps_in_health<'a>(host: &HostName, view: &'a View) -> Vec<Gap<'a>> {
             add("metrics", why);
         }
     }
-    if view
-        .facts(host)
-        .is_some_and(|facts| facts.log.lacks_journal)
-    {
+    if view.facts(host).is_some_and(|facts| facts.log.lacks_journal) {
         add("the journal", "there is none, or it needs `--become`");
     }
     gaps

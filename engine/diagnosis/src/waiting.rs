@@ -11,18 +11,12 @@ use crate::{Cause, Finding, diagnose, member};
 pub fn obstacles(view: &View, awaited: &BTreeSet<HostName>) -> Vec<Finding> {
     let mut all = diagnose(view);
     all.retain(|found| {
-        let is_awaited = found
-            .host
-            .as_ref()
-            .is_none_or(|host| awaited.contains(host));
+        let is_awaited = found.host.as_ref().is_none_or(|host| awaited.contains(host));
         is_awaited && is_obstacle(found.cause) && !found.is_caused_by_run
     });
     for spec in awaited.iter().filter_map(|host| view.specs.get(host)) {
         let is_own = |found: &Finding| found.host.as_ref() == Some(&spec.host);
-        let has = |cause| {
-            all.iter()
-                .any(|found| is_own(found) && found.cause == cause)
-        };
+        let has = |cause| all.iter().any(|found| is_own(found) && found.cause == cause);
         if has(Cause::KubeletStopped) {
             // Nothing has tried to start the member, so its logs are about an earlier start.
             all.retain(|found| !is_own(found) || found.cause == Cause::KubeletStopped);

@@ -19,19 +19,14 @@ pub struct CertificateFiles {
 /// `server-client.crt`. Other tools often use one certificate for everything.
 pub fn client_certificates(settings: &Settings) -> Vec<CertificateFiles> {
     let pair = |cert, key| {
-        let (cert, key) = (
-            settings.get(cert)?.to_owned(),
-            settings.get(key)?.to_owned(),
-        );
+        let (cert, key) = (settings.get(cert)?.to_owned(), settings.get(key)?.to_owned());
         Some(CertificateFiles { cert, key })
     };
     let server = pair("cert-file", "key-file");
     let own = server.iter().flat_map(CertificateFiles::of_clients);
     let members = [server.clone(), pair("peer-cert-file", "peer-key-file")];
     let beside = server.iter().flat_map(CertificateFiles::with_common_names);
-    own.chain(members.into_iter().flatten())
-        .chain(beside)
-        .collect()
+    own.chain(members.into_iter().flatten()).chain(beside).collect()
 }
 
 impl CertificateFiles {
@@ -42,10 +37,7 @@ impl CertificateFiles {
                 let (dir, name) = path.rsplit_once('/')?;
                 Some(format!("{dir}/{to}{}", name.strip_prefix(from)?))
             };
-            Some(Self {
-                cert: rename(&self.cert)?,
-                key: rename(&self.key)?,
-            })
+            Some(Self { cert: rename(&self.cert)?, key: rename(&self.key)? })
         };
         let names = [
             ("server.", "healthcheck-client."),
@@ -61,11 +53,7 @@ impl CertificateFiles {
         const NAMES: [&str; 4] = ["client", "etcd-client", "etcdctl-etcd-client", "admin"];
         let endings = || {
             let (stem, ending) = self.cert.rsplit_once('.')?;
-            Some((
-                stem.rsplit_once('/')?.0,
-                ending,
-                self.key.strip_prefix(stem)?,
-            ))
+            Some((stem.rsplit_once('/')?.0, ending, self.key.strip_prefix(stem)?))
         };
         let Some((dir, ending, key_ending)) = endings() else {
             return Vec::new();
@@ -94,22 +82,13 @@ mod tests {
         assert_eq!(kubeadm.cert, format!("{dir}/healthcheck-client.crt"));
         assert_eq!(kubeadm.key, format!("{dir}/healthcheck-client.key"));
         let dir = "/etc/ssl/etcd/ssl";
-        let kubespray = best(
-            &format!("{dir}/member-a.pem"),
-            &format!("{dir}/member-a-key.pem"),
-        );
+        let kubespray = best(&format!("{dir}/member-a.pem"), &format!("{dir}/member-a-key.pem"));
         assert_eq!(kubespray.cert, format!("{dir}/admin-a.pem"));
         assert_eq!(kubespray.key, format!("{dir}/admin-a-key.pem"));
         let dir = "/var/lib/rancher/k3s/server/tls/etcd";
-        let k3s = best(
-            &format!("{dir}/server-client.crt"),
-            &format!("{dir}/server-client.key"),
-        );
+        let k3s = best(&format!("{dir}/server-client.crt"), &format!("{dir}/server-client.key"));
         assert_eq!(k3s.cert, format!("{dir}/client.crt"));
         assert_eq!(k3s.key, format!("{dir}/client.key"));
-        assert_eq!(
-            best("/ssl/etcd.pem", "/ssl/etcd-key.pem").cert,
-            "/ssl/etcd.pem"
-        );
+        assert_eq!(best("/ssl/etcd.pem", "/ssl/etcd-key.pem").cert, "/ssl/etcd.pem");
     }
 }

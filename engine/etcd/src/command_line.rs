@@ -41,12 +41,7 @@ pub(crate) fn flags<'a>(words: &[&'a str]) -> Vec<CommandFlag<'a>> {
             (None, None) => (flag, "true", ValueIn::Nowhere),
         };
         index += usize::from(value_in == ValueIn::NextWord);
-        found.push(CommandFlag {
-            name,
-            value,
-            word,
-            value_in,
-        });
+        found.push(CommandFlag { name, value, word, value_in });
     }
     found
 }
@@ -57,9 +52,8 @@ pub(crate) fn starts_etcd(program: &str) -> bool {
 }
 
 /// Programs that start another one with its arguments as they are.
-pub(crate) const WRAPPERS: [&str; 8] = [
-    "exec", "env", "nice", "ionice", "chrt", "taskset", "numactl", "nohup",
-];
+pub(crate) const WRAPPERS: [&str; 8] =
+    ["exec", "env", "nice", "ionice", "chrt", "taskset", "numactl", "nohup"];
 
 pub(crate) fn program_name(word: &str) -> &str {
     word.rsplit('/').next().unwrap_or(word)
@@ -75,9 +69,7 @@ pub(crate) fn assignment(word: &str) -> Option<(&str, &str)> {
 
 /// The word of a command that is the program `etcd`, perhaps behind assignments and wrappers.
 pub(crate) fn etcd_position(words: &[impl AsRef<str>]) -> Option<usize> {
-    let first = words
-        .iter()
-        .position(|w| assignment(w.as_ref()).is_none())?;
+    let first = words.iter().position(|w| assignment(w.as_ref()).is_none())?;
     let is_wrapped = WRAPPERS.contains(&program_name(words[first].as_ref()));
     let last = if is_wrapped { words.len() - 1 } else { first };
     (first..=last)

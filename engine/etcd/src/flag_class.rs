@@ -34,12 +34,8 @@ impl FlagClass {
 
 /// Each of these says how a member without data finds the others. etcd doesn't start with two of
 /// them.
-pub const BOOTSTRAP_FLAGS: [&str; 4] = [
-    "initial-cluster",
-    "discovery",
-    "discovery-srv",
-    "discovery-endpoints",
-];
+pub const BOOTSTRAP_FLAGS: [&str; 4] =
+    ["initial-cluster", "discovery", "discovery-srv", "discovery-endpoints"];
 
 const DANGEROUS: &[&str] = &["force-new-cluster"];
 

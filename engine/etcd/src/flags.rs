@@ -165,11 +165,7 @@ const GROUPS: &[FlagGroup] = &[
             "v2-deprecation",
         ],
     },
-    FlagGroup {
-        first: 6,
-        last: Some(6),
-        flags: &["experimental-warning-unary-request-duration"],
-    },
+    FlagGroup { first: 6, last: Some(6), flags: &["experimental-warning-unary-request-duration"] },
     FlagGroup {
         first: 6,
         last: None,
@@ -214,23 +210,11 @@ const GROUPS: &[FlagGroup] = &[
 /// Feature gates that replace experimental flags in 3.6.
 pub(crate) const FEATURE_GATES: [(&str, &str); 6] = [
     ("experimental-initial-corrupt-check", "InitialCorruptCheck"),
-    (
-        "experimental-compact-hash-check-enabled",
-        "CompactHashCheck",
-    ),
+    ("experimental-compact-hash-check-enabled", "CompactHashCheck"),
     ("experimental-enable-lease-checkpoint", "LeaseCheckpoint"),
-    (
-        "experimental-enable-lease-checkpoint-persist",
-        "LeaseCheckpointPersist",
-    ),
-    (
-        "experimental-stop-grpc-service-on-defrag",
-        "StopGRPCServiceOnDefrag",
-    ),
-    (
-        "experimental-txn-mode-write-with-shared-buffer",
-        "TxnModeWriteWithSharedBuffer",
-    ),
+    ("experimental-enable-lease-checkpoint-persist", "LeaseCheckpointPersist"),
+    ("experimental-stop-grpc-service-on-defrag", "StopGRPCServiceOnDefrag"),
+    ("experimental-txn-mode-write-with-shared-buffer", "TxnModeWriteWithSharedBuffer"),
 ];
 
 /// Defaults that all versions share.
@@ -337,12 +321,7 @@ mod tests {
         assert!(is_removed("enable-v2", "true", V3_5, V3_6));
         assert!(is_removed("v2-deprecation", "not-yet", V3_5, V3_6));
         assert!(!is_removed("v2-deprecation", "write-only", V3_5, V3_6));
-        assert!(!is_removed(
-            "experimental-corrupt-check-time",
-            "4h",
-            V3_5,
-            V3_6
-        ));
+        assert!(!is_removed("experimental-corrupt-check-time", "4h", V3_5, V3_6));
         // It was ignored before, too.
         assert!(!is_removed("enable-v2", "true", V3_6, V3_7));
         assert!(!is_removed("no-flag-of-etcd", "1", V3_6, V3_7));

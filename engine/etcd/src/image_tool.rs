@@ -76,10 +76,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let layers = "containerd/io.containerd.snapshotter.v1.overlayfs/snapshots";
         let path_of = |version| {
-            format!(
-                "{}/{layers}/{version}/fs/usr/local/bin/etcdutl",
-                root.path().display()
-            )
+            format!("{}/{layers}/{version}/fs/usr/local/bin/etcdutl", root.path().display())
         };
         for version in ["3.5.3", "3.5.36", "3.6.17"] {
             let path = path_of(version);
@@ -91,10 +88,7 @@ mod tests {
         let function = ImageRoots::around(&path_of("3.5.3"), str::to_owned).image_tool();
         let find = |arguments: &str| {
             let mut shell = std::process::Command::new("sh");
-            let output = shell
-                .arg("-c")
-                .arg(format!("{function}image_tool {arguments}"))
-                .output();
+            let output = shell.arg("-c").arg(format!("{function}image_tool {arguments}")).output();
             String::from_utf8(output.unwrap().stdout).unwrap()
         };
         assert_eq!(find("etcdutl 3.5.3"), path_of("3.5.3"));
@@ -107,9 +101,7 @@ mod tests {
         let function =
             ImageRoots::around(&path_of("3.5.3"), str::to_owned).image_tool_without_scripts();
         let script = format!("is_binary() {{ false; }}\n{function}image_tool etcdutl 3.5.3");
-        let output = std::process::Command::new("sh")
-            .args(["-c", &script])
-            .output();
+        let output = std::process::Command::new("sh").args(["-c", &script]).output();
         assert_eq!(output.unwrap().stdout, b"");
     }
 }

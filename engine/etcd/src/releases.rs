@@ -6,11 +6,8 @@
 use crate::version::Version;
 
 /// The newest version of each supported minor version.
-const NEWEST: [Version; 3] = [
-    Version::new(3, 5, 36),
-    Version::new(3, 6, 17),
-    Version::new(3, 7, 4),
-];
+const NEWEST: [Version; 3] =
+    [Version::new(3, 5, 36), Version::new(3, 6, 17), Version::new(3, 7, 4)];
 
 /// Minor versions without support, and since when.
 const UNSUPPORTED: [((u32, u32), &str); 1] = [((3, 4), "June 2026")];
@@ -61,31 +58,19 @@ const FAULTS: &[Fault] = &[
         severity: Severity::Avoidable,
         what: "defragmenting a member that is catching up can corrupt its data",
         since: Version::new(3, 0, 0),
-        fixed: &[
-            Version::new(3, 4, 38),
-            Version::new(3, 5, 23),
-            Version::new(3, 6, 5),
-        ],
+        fixed: &[Version::new(3, 4, 38), Version::new(3, 5, 23), Version::new(3, 6, 5)],
     },
     Fault {
         severity: Severity::Security,
         what: "unfinished TLS handshakes can exhaust a member (CVE-2026-73500, high)",
         since: Version::new(3, 0, 0),
-        fixed: &[
-            Version::new(3, 5, 33),
-            Version::new(3, 6, 14),
-            Version::new(3, 7, 1),
-        ],
+        fixed: &[Version::new(3, 5, 33), Version::new(3, 6, 14), Version::new(3, 7, 1)],
     },
     Fault {
         severity: Severity::Security,
         what: "some calls need no permission (CVE-2026-33413 and others)",
         since: Version::new(3, 0, 0),
-        fixed: &[
-            Version::new(3, 4, 42),
-            Version::new(3, 5, 28),
-            Version::new(3, 6, 9),
-        ],
+        fixed: &[Version::new(3, 4, 42), Version::new(3, 5, 28), Version::new(3, 6, 9)],
     },
 ];
 
@@ -126,9 +111,7 @@ pub const fn newest_known_series() -> (u32, u32) {
 
 /// Since when a minor version has had no support, and the version to use instead.
 pub fn end_of_support(version: Version) -> Option<(&'static str, Version)> {
-    let (_, since) = UNSUPPORTED
-        .iter()
-        .find(|(series, _)| *series == version.series())?;
+    let (_, since) = UNSUPPORTED.iter().find(|(series, _)| *series == version.series())?;
     let next = NEWEST.iter().find(|v| v.series() > version.series())?;
     Some((since, *next))
 }
@@ -148,10 +131,7 @@ pub fn path(oldest: Version, newest: Version, to: Version, at_hand: &[Version]) 
         at_hand.iter().filter(is_suitable).max().or(known).copied()
     };
     let mut path: Vec<Version> = if to.series() < newest.series() {
-        (to.minor + 1..newest.minor)
-            .rev()
-            .filter_map(best)
-            .collect()
+        (to.minor + 1..newest.minor).rev().filter_map(best).collect()
     } else {
         let same = oldest.series() == newest.series() && oldest.series() < to.series();
         let first = missed_minimum(oldest).filter(|_| same);
@@ -172,14 +152,8 @@ pub struct Minimum {
 }
 
 const MINIMUMS: &[Minimum] = &[
-    Minimum {
-        version: Version::new(3, 5, 32),
-        why: "older ones can bring back removed members",
-    },
-    Minimum {
-        version: Version::new(3, 6, 11),
-        why: "older ones may not work together with 3.7",
-    },
+    Minimum { version: Version::new(3, 5, 32), why: "older ones can bring back removed members" },
+    Minimum { version: Version::new(3, 6, 11), why: "older ones may not work together with 3.7" },
 ];
 
 /// The requirement that a member running `version` doesn't meet before it can be upgraded to the
@@ -255,10 +229,7 @@ mod tests {
 
     #[test]
     fn unsupported_version_names_its_successor() {
-        assert_eq!(
-            end_of_support(version("3.4.23")),
-            Some(("June 2026", version("3.5.36")))
-        );
+        assert_eq!(end_of_support(version("3.4.23")), Some(("June 2026", version("3.5.36"))));
         assert_eq!(end_of_support(version("3.5.16")), None);
     }
 }

@@ -31,18 +31,13 @@ impl Settings {
     /// The value that etcd uses: its default, if the flag isn't set.
     pub fn value(&self, flag: &str) -> &str {
         let value = self.get(flag).filter(|value| !value.is_empty());
-        value
-            .or_else(|| flags::default_of(flag))
-            .unwrap_or_default()
+        value.or_else(|| flags::default_of(flag)).unwrap_or_default()
     }
 
     /// Whether a flag has a value that turns something on. Go has many words for `false`.
     pub fn is_on(&self, flag: &str) -> bool {
         let value = self.get(flag).unwrap_or_default().to_ascii_lowercase();
-        !matches!(
-            value.as_str(),
-            "" | "0" | "f" | "false" | "n" | "no" | "off"
-        )
+        !matches!(value.as_str(), "" | "0" | "f" | "false" | "n" | "no" | "off")
     }
 
     /// The items of a flag whose value is a list.
@@ -75,10 +70,7 @@ impl Settings {
         if flag.contains("password") {
             return;
         }
-        let setting = Setting {
-            value: value.to_owned(),
-            source: source.to_owned(),
-        };
+        let setting = Setting { value: value.to_owned(), source: source.to_owned() };
         self.0.insert(flag.to_owned(), setting);
     }
 
@@ -181,13 +173,7 @@ mod tests {
     fn reads_the_same_settings_from_files_flags_and_yaml() {
         let file = "# Environment file\nETCD_NAME=etcd1\nETCD_PEER_CERT_FILE=\"/a b/peer.pem\"\nETCDCTL_CERT=/x\n\n#ETCD_DATA_DIR=/no\nETCD_DATA_DIR=/data\n";
         let from_file = Settings::from_environment_file(file, "/etc/etcd.env");
-        let flags = [
-            "--name=etcd1",
-            "--peer-cert-file",
-            "/a b/peer.pem",
-            "-data-dir",
-            "/data",
-        ];
+        let flags = ["--name=etcd1", "--peer-cert-file", "/a b/peer.pem", "-data-dir", "/data"];
         let from_flags = Settings::from_flags(flags, "etcd.service");
         let yaml =
             "name: etcd1\ndata-dir: /data\npeer-transport-security:\n  cert-file: /a b/peer.pem\n";

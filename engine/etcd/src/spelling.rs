@@ -52,17 +52,12 @@ const CORRUPTION_CHECK: &str = "experimental-compact-hash-check-enabled";
 pub fn corruption_check(version: Version) -> Option<(String, String)> {
     let check = spell(CORRUPTION_CHECK, "true", version).into_iter();
     let mut check = check.filter(|(flag, _)| has(version, flag));
-    check
-        .next()
-        .map(|(flag, value)| (variable_of(&flag), value))
+    check.next().map(|(flag, value)| (variable_of(&flag), value))
 }
 
 /// Whether a setting is what [`corruption_check`] returns for some version.
 pub fn is_corruption_check(flag: &str, value: &str) -> bool {
-    matches!(
-        (flag, value),
-        (CORRUPTION_CHECK, "true") | (GATES, "CompactHashCheck=true")
-    )
+    matches!((flag, value), (CORRUPTION_CHECK, "true") | (GATES, "CompactHashCheck=true"))
 }
 
 /// Whether settings say anything about that check.
@@ -156,10 +151,7 @@ mod tests {
             "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true",
             "ETCD_FEATURE_GATES=InitialCorruptCheck=false",
         ];
-        let once = [
-            "ETCD_CORRUPT_CHECK_TIME=5h",
-            "ETCD_FEATURE_GATES=InitialCorruptCheck=false",
-        ];
+        let once = ["ETCD_CORRUPT_CHECK_TIME=5h", "ETCD_FEATURE_GATES=InitialCorruptCheck=false"];
         assert_eq!(spelled(&both, V3_6), once);
         assert_eq!(spelled(&once, V3_6), once);
     }

@@ -11,9 +11,7 @@ use crate::next_start::{UNKNOWN, code_of, next_command};
 
 const SHELLS: [&str; 6] = ["sh", "ash", "bash", "dash", "ksh", "zsh"];
 /// Words of the shell that come before a command.
-const KEYWORDS: [&str; 10] = [
-    "if", "then", "elif", "else", "while", "until", "do", "!", "{", "(",
-];
+const KEYWORDS: [&str; 10] = ["if", "then", "elif", "else", "while", "until", "do", "!", "{", "("];
 /// Like [`WRAPPERS`], they start another program on the same host.
 const LAUNCHERS: [&str; 6] = ["command", "prlimit", "runuser", "setpriv", "stdbuf", "sudo"];
 /// Options of those programs whose value is the next word, and isn't a number.
@@ -92,18 +90,13 @@ impl Wrapper<'_> {
     /// Whether a file with this name may be the tool, as `etcd.real` and `etcd-3.5` may be etcd.
     fn may_be_tool(&self, name: &str) -> bool {
         let is_client = name.contains("etcdctl") || name.contains("etcdutl");
-        if self.tool == "etcd" {
-            name.contains("etcd") && !is_client
-        } else {
-            is_client
-        }
+        if self.tool == "etcd" { name.contains("etcd") && !is_client } else { is_client }
     }
 }
 
 /// What `next_command` makes of `"$@"` and `$*`.
 fn is_all_arguments(word: &str) -> bool {
-    word.strip_prefix(UNKNOWN)
-        .is_some_and(|rest| rest == "@" || rest == "*")
+    word.strip_prefix(UNKNOWN).is_some_and(|rest| rest == "@" || rest == "*")
 }
 
 /// What is known about the shell that would run the script.
@@ -126,12 +119,7 @@ impl Shell {
             variables.insert(name.to_owned(), path.to_owned());
             variables.insert(format!("{name}%/*"), directory.to_owned());
         }
-        Self {
-            variables,
-            assigned: BTreeSet::new(),
-            directory: None,
-            has_own_path: false,
-        }
+        Self { variables, assigned: BTreeSet::new(), directory: None, has_own_path: false }
     }
 
     /// Applies what a command does to the shell. Returns the program that it starts, and its arguments.
@@ -165,11 +153,7 @@ impl Shell {
     /// A condition may decide between two assignments, so only a single one gives a value.
     fn assign(&mut self, name: &str, value: &str) {
         let is_first = self.assigned.insert(name.to_owned());
-        let value = if is_first {
-            value.to_owned()
-        } else {
-            UNKNOWN.to_string()
-        };
+        let value = if is_first { value.to_owned() } else { UNKNOWN.to_string() };
         self.variables.insert(name.to_owned(), value);
         self.has_own_path |= name == "PATH";
     }
@@ -234,10 +218,7 @@ mod tests {
             ("ETCD_NAME=$(hostname) /opt/etcd --name a", "/opt/etcd"),
             (r#"exec "$0.real" "${@}""#, "/usr/local/bin/etcd.real"),
             (r#""$(dirname "$0")/etcd-3" $*"#, "/usr/local/bin/etcd-3"),
-            (
-                r#"exec "$(dirname "$(readlink -f "$0")")/bin/etcd" "$@""#,
-                "/opt/store/bin/etcd",
-            ),
+            (r#"exec "$(dirname "$(readlink -f "$0")")/bin/etcd" "$@""#, "/opt/store/bin/etcd"),
             ("export D=/opt\nexec $D/etcd \\\n  \"$@\"", "/opt/etcd"),
             (r#"cd /opt && exec ./etcd "$@""#, "/opt/etcd"),
             (r#"exec etcd-3.5 "$@""#, "etcd-3.5"),

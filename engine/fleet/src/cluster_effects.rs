@@ -39,12 +39,10 @@ impl ClusterEffects {
 
     fn add_cluster_change(&mut self, change: &ClusterChange) {
         match change {
-            ClusterChange::AddMember {
-                name, peer_urls, ..
+            ClusterChange::AddMember { name, peer_urls, .. }
+            | ClusterChange::UpdateMember { name, peer_urls, .. } => {
+                drop(self.members.insert(name.clone(), Some(peer_urls.clone())))
             }
-            | ClusterChange::UpdateMember {
-                name, peer_urls, ..
-            } => drop(self.members.insert(name.clone(), Some(peer_urls.clone()))),
             ClusterChange::RemoveMember { name, .. } => {
                 drop(self.members.insert(name.clone(), None))
             }
@@ -116,10 +114,7 @@ mod tests {
         let (user, role) = ("app".to_owned(), "reader".to_owned());
         let changes = [
             AuthChange::AddRole { role: role.clone() },
-            AuthChange::AddUser {
-                user: user.clone(),
-                password: None,
-            },
+            AuthChange::AddUser { user: user.clone(), password: None },
             AuthChange::GrantRole { user, role },
             AuthChange::Enable,
         ];
@@ -139,10 +134,7 @@ mod tests {
         let (effects, after) = effects_of(&[AuthChange::Disable, AuthChange::Enable]);
         assert_eq!(effects.missing_auth(&after), None);
         let missing = effects.missing_auth(&AuthState::default());
-        assert_eq!(
-            missing.unwrap(),
-            "it would have to enable authentication again"
-        );
+        assert_eq!(missing.unwrap(), "it would have to enable authentication again");
     }
 
     #[test]
@@ -154,13 +146,7 @@ mod tests {
             peer_urls: Vec::new(),
         }));
         assert_eq!(effects.missing_member(&[]), None);
-        let back = Member {
-            name: "etcd3".to_owned(),
-            ..Member::default()
-        };
-        assert_eq!(
-            effects.missing_member(&[back]).unwrap(),
-            "etcd3 is a member again"
-        );
+        let back = Member { name: "etcd3".to_owned(), ..Member::default() };
+        assert_eq!(effects.missing_member(&[back]).unwrap(), "etcd3 is a member again");
     }
 }

@@ -104,10 +104,7 @@ impl Effects {
                 self.version = None;
             }
             for planned in work.actions.iter().filter(|a| a.may_change()) {
-                planned
-                    .action
-                    .resources()
-                    .for_each(|one| self.cluster.add(one));
+                planned.action.resources().for_each(|one| self.cluster.add(one));
             }
             if step.on_unreachable == OnUnreachable::Skip {
                 *host = HostEffects::default();
@@ -147,20 +144,13 @@ impl HostEffects {
     fn add_resource(&mut self, resource: Resource<'_>, diff: Option<&str>) {
         match resource {
             Resource::File { path, state } => self.add_file(path, state, diff),
-            Resource::Scratch {
-                path,
-                usage: ScratchUse::Removed,
-            } => self.add_file(path, FileState::Absent, None),
+            Resource::Scratch { path, usage: ScratchUse::Removed } => {
+                self.add_file(path, FileState::Absent, None)
+            }
             Resource::System(change) => self.add_system_change(change),
             // Whether a service runs isn't lasting: it may end by itself, or start with another one.
-            Resource::Service {
-                name,
-                state,
-                at_boot,
-                manifest,
-            } => {
-                self.at_boot
-                    .extend(at_boot.map(|starts| (name.to_owned(), starts)));
+            Resource::Service { name, state, at_boot, manifest } => {
+                self.at_boot.extend(at_boot.map(|starts| (name.to_owned(), starts)));
                 if let Some((manifest, aside)) = manifest {
                     self.move_manifest(manifest, aside, state);
                 }
@@ -214,8 +204,7 @@ impl HostEffects {
             FileState::Uploaded { sha256, .. } => FileEffect::Present(sha256.map(str::to_owned)),
             FileState::NewAccess(access) => {
                 self.directories.remove(path);
-                self.accesses
-                    .extend(access.map(|access| (path.to_owned(), access.clone())));
+                self.accesses.extend(access.map(|access| (path.to_owned(), access.clone())));
                 return;
             }
             FileState::Copied => FileEffect::Present(None),
@@ -241,8 +230,7 @@ impl HostEffects {
             SystemChange::Package { name, change } => match change {
                 PackageChange::Install(packages) => self.add_packages(packages),
                 PackageChange::Remove => {
-                    self.packages
-                        .insert(name.to_owned(), PackageEffect::Removed);
+                    self.packages.insert(name.to_owned(), PackageEffect::Removed);
                 }
                 // The plan doesn't know the versions that these lead to.
                 PackageChange::Upgrade { .. } | PackageChange::Refresh | PackageChange::Restore => {
@@ -263,8 +251,7 @@ impl HostEffects {
 
     fn add_packages(&mut self, packages: &[(String, Option<String>)]) {
         for (name, version) in packages.iter().cloned() {
-            self.packages
-                .insert(name, PackageEffect::Installed(version));
+            self.packages.insert(name, PackageEffect::Installed(version));
         }
     }
 
@@ -308,10 +295,7 @@ impl HostEffects {
     /// The first effect that the host no longer has. It quotes no file: a line may be a secret.
     pub fn missing(&self, facts: &HostFacts) -> Option<String> {
         let files = self.files.iter().filter_map(|(path, effect)| {
-            Some(format!(
-                "{path} {}",
-                effect.difference(facts.files.get(path)?)?
-            ))
+            Some(format!("{path} {}", effect.difference(facts.files.get(path)?)?))
         });
         let sysctls = self.sysctls.iter().filter_map(|(name, value)| {
             let found = facts.sysctls.get(name)?;
@@ -341,28 +325,20 @@ impl HostEffects {
         });
         let others = self.accesses.iter().filter_map(|(path, access)| {
             let found = facts.files.get(path)?;
-            Some((
-                path,
-                access,
-                found.kind != FileKind::Absent,
-                found.mode,
-                &found.owner,
-            ))
+            Some((path, access, found.kind != FileKind::Absent, found.mode, &found.owner))
         });
-        directories
-            .chain(others)
-            .filter_map(|(path, access, exists, mode, owner)| {
-                // The host reports a name where the runbook may have a number.
-                let has_owner = access
-                    .owner
-                    .as_ref()
-                    .is_none_or(|wanted| wanted == owner || wanted.parse::<u32>().is_ok());
-                if !exists {
-                    return Some(format!("{path} is gone"));
-                }
-                (mode != access.mode || !has_owner)
-                    .then(|| format!("{path} has mode {mode:04o} and owner {owner}"))
-            })
+        directories.chain(others).filter_map(|(path, access, exists, mode, owner)| {
+            // The host reports a name where the runbook may have a number.
+            let has_owner = access
+                .owner
+                .as_ref()
+                .is_none_or(|wanted| wanted == owner || wanted.parse::<u32>().is_ok());
+            if !exists {
+                return Some(format!("{path} is gone"));
+            }
+            (mode != access.mode || !has_owner)
+                .then(|| format!("{path} has mode {mode:04o} and owner {owner}"))
+        })
     }
 
     fn other_starts(&self, facts: &HostFacts) -> impl Iterator<Item = String> {
@@ -403,14 +379,9 @@ impl FileEffect {
 impl Lines {
     fn written(mut self, text: &str, diff: Option<&str>) -> Self {
         let all = lines_of(text);
-        self.added
-            .extend(diff.map_or_else(|| all.clone(), |diff| marked(diff, '+')));
+        self.added.extend(diff.map_or_else(|| all.clone(), |diff| marked(diff, '+')));
         self.removed.extend(marked(diff.unwrap_or_default(), '-'));
-        Self {
-            added: &self.added & &all,
-            removed: &self.removed - &all,
-            absent: BTreeSet::new(),
-        }
+        Self { added: &self.added & &all, removed: &self.removed - &all, absent: BTreeSet::new() }
     }
 
     /// Whether no single line would show that someone has reverted the file.
@@ -426,19 +397,16 @@ impl Lines {
 
     fn patched(mut self, diff: &str) -> Self {
         let (added, removed) = (marked(diff, '+'), marked(diff, '-'));
-        self.added
-            .retain(|line| !removed.iter().any(|shown| stands_for(shown, line)));
+        self.added.retain(|line| !removed.iter().any(|shown| stands_for(shown, line)));
         self.removed = &(&self.removed | &removed) - &added;
-        self.added
-            .extend(added.into_iter().filter(|line| !line.trim().is_empty()));
+        self.added.extend(added.into_iter().filter(|line| !line.trim().is_empty()));
         self
     }
 
     fn edited(mut self, line: Option<&str>, pattern: Option<&str>) -> Self {
         // Only the host knows which of several matching lines was replaced.
         let is_unaffected = |added: &String| !with_line(added, None, pattern).trim().is_empty();
-        self.added
-            .retain(|added| pattern.is_none() || is_unaffected(added));
+        self.added.retain(|added| pattern.is_none() || is_unaffected(added));
         self.added.extend(lines_of(line.unwrap_or_default()));
         if line.is_none() {
             self.absent.extend(pattern.map(str::to_owned));
@@ -483,11 +451,7 @@ mod tests {
             assert_eq!(effect.difference(&file).is_none(), is_in_effect);
         }
         let diff = "@@ -1,2 +1 @@\n other\n-word: ********\n";
-        assert!(
-            Lines::default()
-                .written("other\n", Some(diff))
-                .has_only_masked_removals()
-        );
+        assert!(Lines::default().written("other\n", Some(diff)).has_only_masked_removals());
     }
 
     #[test]

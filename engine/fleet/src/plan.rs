@@ -55,10 +55,7 @@ pub struct ClusterEntry {
 impl ClusterEntry {
     /// Clusters that have one of these in common run one after another.
     pub(crate) fn exclusions(&self) -> impl Iterator<Item = (bool, &str)> {
-        let domains = self
-            .failure_domains
-            .iter()
-            .map(|name| (true, name.as_str()));
+        let domains = self.failure_domains.iter().map(|name| (true, name.as_str()));
         domains.chain(self.occupies.iter().map(|name| (false, name.as_str())))
     }
 }
@@ -159,10 +156,7 @@ impl FleetFile {
             })?;
         let saved_plans: Vec<String> = lines.map(str::to_owned).collect();
         for (at, cluster) in plan.clusters.iter().enumerate() {
-            if saved_plans
-                .get(at)
-                .map(|line| sha256(line.as_bytes()))
-                .as_ref()
+            if saved_plans.get(at).map(|line| sha256(line.as_bytes())).as_ref()
                 != Some(&cluster.sha256)
             {
                 let name = cluster.name.escape_debug();
@@ -171,14 +165,8 @@ impl FleetFile {
             }
         }
         if !plan.clusters.is_sorted_by_key(|cluster| cluster.wave) {
-            return Err(FleetFileError::Form(
-                "its waves are out of order".to_owned(),
-            ));
+            return Err(FleetFileError::Form("its waves are out of order".to_owned()));
         }
-        Ok(Self {
-            plan,
-            digest,
-            saved_plans,
-        })
+        Ok(Self { plan, digest, saved_plans })
     }
 }

@@ -60,12 +60,7 @@ impl Rollout {
         }
         let progress = plan.clusters.iter().enumerate().map(|(at, cluster)| {
             let (phase, note) = self.phase(plan, at, is_overtaken[at], now_s);
-            Progress {
-                name: cluster.name.clone(),
-                wave: cluster.wave,
-                phase,
-                note,
-            }
+            Progress { name: cluster.name.clone(), wave: cluster.wave, phase, note }
         });
         progress.collect()
     }
@@ -87,14 +82,9 @@ impl Rollout {
             (_, _, Some(Standing::Running(what))) => (Phase::Running, what.clone()),
             (_, _, Some(Standing::Stalled(what))) => (Phase::Stopped, what.clone()),
             (_, _, Some(Standing::Failed { why, .. })) => (Phase::Failed, why.clone()),
-            (
-                _,
-                _,
-                Some(Standing::Done {
-                    problem: Some(problem),
-                    ..
-                }),
-            ) => (Phase::Failed, format!("unhealthy after its run: {problem}")),
+            (_, _, Some(Standing::Done { problem: Some(problem), .. })) => {
+                (Phase::Failed, format!("unhealthy after its run: {problem}"))
+            }
             (_, _, Some(done @ Standing::Done { restart, .. })) => {
                 let left_s = self.bake_s.saturating_sub(done.steady_s().unwrap_or(0));
                 if is_past || left_s == 0 {

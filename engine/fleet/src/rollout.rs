@@ -165,11 +165,7 @@ impl Rollout {
         let groups = order.chunk_by(|a, b| slots[*a].place.rank == slots[*b].place.rank);
         let neighbors = part.skipped.iter().map(|skipped| {
             let own: BTreeSet<_> = plan.clusters[*skipped].exclusions().collect();
-            let shares = |at: &usize| {
-                plan.clusters[*at]
-                    .exclusions()
-                    .any(|key| own.contains(&key))
-            };
+            let shares = |at: &usize| plan.clusters[*at].exclusions().any(|key| own.contains(&key));
             (*skipped, order.iter().copied().filter(shares).collect())
         });
         Self {
@@ -275,21 +271,13 @@ impl Rollout {
         let is_first = matches!(slot.standing, None | Some(Standing::Unknown(_)));
         slot.may_retry |= is_first
             && slot.attempts == 0
-            && matches!(
-                standing,
-                Standing::Failed {
-                    can_resume: true,
-                    ..
-                }
-            );
+            && matches!(standing, Standing::Failed { can_resume: true, .. });
         slot.unanswered = match standing {
             Standing::Unknown(_) => slot.unanswered + 1,
             _ => 0,
         };
-        let is_of_another = matches!(
-            standing,
-            Standing::Running(_) | Standing::Stalled(_) | Standing::Done { .. }
-        );
+        let is_of_another =
+            matches!(standing, Standing::Running(_) | Standing::Stalled(_) | Standing::Done { .. });
         if let Some(lost) = slot.lost.take()
             && !(is_of_another && slot.attempts < MAX_ATTEMPTS)
             && !standing.is_done()
@@ -297,10 +285,7 @@ impl Rollout {
             slot.failure = Some(lost);
         }
         // An earlier restart only makes the baking start over: the operator has had a look since.
-        if let Standing::Done {
-            restart: Some(restart),
-            ..
-        } = &standing
+        if let Standing::Done { restart: Some(restart), .. } = &standing
             && restart.age_s < now_s.min(self.bake_s)
             && !slot.has_baked
             && !is_first
@@ -354,17 +339,10 @@ impl Rollout {
                 self.is_confirming = false;
                 return;
             }
-            let involved: Vec<usize> = self
-                .groups
-                .iter()
-                .take(self.current + 2)
-                .flatten()
-                .copied()
-                .collect();
+            let involved: Vec<usize> =
+                self.groups.iter().take(self.current + 2).flatten().copied().collect();
             if !std::mem::replace(&mut self.is_confirming, true) {
-                involved
-                    .iter()
-                    .for_each(|at| self.slots[*at].needs_look = true);
+                involved.iter().for_each(|at| self.slots[*at].needs_look = true);
             }
             let is_fresh =
                 |at: &usize| !self.slots[*at].needs_look && self.slots[*at].task.is_none();
@@ -394,13 +372,9 @@ impl Rollout {
                 Some(Standing::Failed { why, .. }) if !will_retry => {
                     Failure::new(Failure::FAILED, why)
                 }
-                Some(Standing::Done {
-                    problem: Some(problem),
-                    ..
-                }) => Failure::new(
-                    Failure::FAILED,
-                    format!("unhealthy after its run: {problem}"),
-                ),
+                Some(Standing::Done { problem: Some(problem), .. }) => {
+                    Failure::new(Failure::FAILED, format!("unhealthy after its run: {problem}"))
+                }
                 Some(Standing::Unknown(_) | Standing::Done { .. }) => continue,
                 _ if position < past => {
                     Failure::new(Failure::FAILED, "its run was done, but no longer is")
@@ -440,10 +414,7 @@ impl Rollout {
     /// Whether no other cluster has this one's failure domains and machines.
     pub(crate) fn is_free(&self, cluster: usize) -> bool {
         let mut earlier = self.slots[cluster].place.after.iter();
-        let mut skipped = self
-            .neighbors
-            .iter()
-            .filter(|(_, all)| all.contains(&cluster));
+        let mut skipped = self.neighbors.iter().filter(|(_, all)| all.contains(&cluster));
         earlier.all(|at| self.slots[*at].is_done())
             && !skipped.any(|(at, _)| self.slots[*at].is_changing())
     }
@@ -481,11 +452,7 @@ impl Rollout {
                 _ if !recent.contains(&at) => None,
                 Some(done @ Standing::Done { .. }) => {
                     let left_s = self.bake_s.saturating_sub(done.steady_s().unwrap_or(0));
-                    Some(if left_s > 0 {
-                        left_s.min(watch_s)
-                    } else {
-                        watch_s
-                    })
+                    Some(if left_s > 0 { left_s.min(watch_s) } else { watch_s })
                 }
                 _ => (slot.place.scope == Scope::Watched).then_some(POLL_S),
             };

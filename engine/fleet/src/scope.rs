@@ -49,9 +49,7 @@ pub(crate) fn places(plan: &FleetPlan, part: &Part) -> Vec<Place> {
             _ => Scope::Unchecked,
         };
         let exclusions = cluster.exclusions().filter(|_| scope != Scope::Skipped);
-        let after: BTreeSet<usize> = exclusions
-            .filter_map(|key| latest.insert(key, at))
-            .collect();
+        let after: BTreeSet<usize> = exclusions.filter_map(|key| latest.insert(key, at)).collect();
         // A failure domain is kept even if several processes share it.
         for earlier in after.iter().filter(|_| scope == Scope::Own) {
             if places[*earlier].scope == Scope::Unchecked {
@@ -69,9 +67,7 @@ fn replacement_canaries(plan: &FleetPlan, skipped: &BTreeSet<usize>) -> BTreeSet
     let clusters: Vec<_> = plan.clusters.iter().enumerate().collect();
     let stages = clusters.chunk_by(|(_, a), (_, b)| a.stage == b.stage);
     let replacements = stages.filter_map(|stage| {
-        let mut left = stage
-            .iter()
-            .filter(|(at, c)| c.changes && !skipped.contains(at));
+        let mut left = stage.iter().filter(|(at, c)| c.changes && !skipped.contains(at));
         let (at, first) = left.next()?;
         (first.wave != stage.first()?.1.wave).then_some(*at)
     });

@@ -40,11 +40,9 @@ impl Standing {
     /// healthy.
     pub fn steady_s(&self) -> Option<u64> {
         match self {
-            Self::Done {
-                age_s,
-                restart,
-                problem: None,
-            } => Some(restart.as_ref().map_or(*age_s, |restart| restart.age_s)),
+            Self::Done { age_s, restart, problem: None } => {
+                Some(restart.as_ref().map_or(*age_s, |restart| restart.age_s))
+            }
             _ => None,
         }
     }

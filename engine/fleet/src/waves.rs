@@ -25,11 +25,7 @@ pub enum InvalidWaves {
 
 impl Default for Waves {
     fn default() -> Self {
-        Self(vec![
-            Size::Clusters(1),
-            Size::Percent(10),
-            Size::Percent(100),
-        ])
+        Self(vec![Size::Clusters(1), Size::Percent(10), Size::Percent(100)])
     }
 }
 

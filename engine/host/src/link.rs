@@ -87,10 +87,7 @@ impl Libraries {
         let mut called = BTreeSet::new();
         for word in text.split(|c| !is_name(c)).filter(|word| !word.is_empty()) {
             if word.starts_with('_') {
-                let fitting = self
-                    .functions
-                    .iter()
-                    .filter(|(name, _)| name.ends_with(word));
+                let fitting = self.functions.iter().filter(|(name, _)| name.ends_with(word));
                 called.extend(fitting.flat_map(|(_, indexes)| indexes));
             } else if let Some(indexes) = self.functions.get(word) {
                 called.extend(indexes);
@@ -133,11 +130,7 @@ fn items(library: &'static str) -> Vec<Item> {
 /// Inner braces keep theirs, so that a script's functions can still be told apart, as in the debug log.
 fn without_indentation(line: &str) -> &str {
     let bare = line.trim_start_matches(' ');
-    if bare.starts_with('}') || bare.contains("() {") {
-        line
-    } else {
-        bare
-    }
+    if bare.starts_with('}') || bare.contains("() {") { line } else { bare }
 }
 
 #[cfg(test)]

@@ -26,10 +26,7 @@ pub fn normalize_path(value: &str) -> Result<String, BadValue> {
     if !value.starts_with('/') || value.chars().any(char::is_control) {
         return Err(error());
     }
-    let components: Vec<&str> = value
-        .split('/')
-        .filter(|c| !c.is_empty() && *c != ".")
-        .collect();
+    let components: Vec<&str> = value.split('/').filter(|c| !c.is_empty() && *c != ".").collect();
     if components.contains(&"..") {
         return Err(error());
     }
@@ -45,10 +42,7 @@ pub fn check_name<'a>(what: &'static str, value: &'a str) -> Result<&'a str, Bad
         || value.len() > 255
         || !value.chars().all(is_plain)
     {
-        return Err(BadValue::Name {
-            what,
-            value: crate::text::escape_line(value.as_bytes()),
-        });
+        return Err(BadValue::Name { what, value: crate::text::escape_line(value.as_bytes()) });
     }
     Ok(value)
 }
@@ -89,21 +83,9 @@ mod tests {
 
     #[test]
     fn normalizes_absolute_paths() {
-        assert_eq!(
-            normalize_path("/var/lib//etcd/./"),
-            Ok("/var/lib/etcd".to_owned())
-        );
+        assert_eq!(normalize_path("/var/lib//etcd/./"), Ok("/var/lib/etcd".to_owned()));
         assert_eq!(normalize_path("/a'b $(x)"), Ok("/a'b $(x)".to_owned()));
-        for bad in [
-            "",
-            "etcd",
-            "/var/../etc",
-            "/..",
-            "/a\nb",
-            "/a\0",
-            "-rf",
-            "~/x",
-        ] {
+        for bad in ["", "etcd", "/var/../etc", "/..", "/a\nb", "/a\0", "-rf", "~/x"] {
             assert!(normalize_path(bad).is_err(), "{bad:?}");
         }
     }

@@ -49,16 +49,8 @@ mod tests {
     fn echo(values: &[String]) -> Vec<u8> {
         let program = format!("printf '%s\\0' {}", words(values).unwrap());
         let sent = format!("eval {}", word(&program).unwrap());
-        let out = Command::new("/bin/sh")
-            .arg("-c")
-            .arg(sent)
-            .output()
-            .unwrap();
-        assert!(
-            out.status.success(),
-            "{}",
-            String::from_utf8_lossy(&out.stderr)
-        );
+        let out = Command::new("/bin/sh").arg("-c").arg(sent).output().unwrap();
+        assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
         out.stdout
     }
 

@@ -2,18 +2,11 @@
 #[test]
 fn reports_each_of_several_renamed_files() {
     let dir = tempfile::tempdir().unwrap();
-    let (aside, state) = (
-        dir.path().join(".runbook-r1-h1.d"),
-        dir.path().join("state"),
-    );
+    let (aside, state) = (dir.path().join(".runbook-r1-h1.d"), dir.path().join("state"));
     std::fs::create_dir(&aside).unwrap();
     std::fs::create_dir_all(state.join("runs/r1")).unwrap();
-    let mut script = [
-        super::PRELUDE,
-        include_str!("order/action.sh"),
-        super::action::FILES,
-    ]
-    .concat();
+    let mut script =
+        [super::PRELUDE, include_str!("order/action.sh"), super::action::FILES].concat();
     script.push_str(&format!(
         "N=n RUN=r1 HOST=h1 S={0} D={0}\nmv() {{ shift 4; for f do case $f in */two) ;; *) command mv \"$f\" {1} ;; esac; done; return 1; }}\n",
         state.display(),
@@ -21,29 +14,16 @@ fn reports_each_of_several_renamed_files() {
     ));
     for (at, name) in ["one", "two", "three"].iter().enumerate() {
         std::fs::write(aside.join(name), name).unwrap();
-        script.push_str(&format!(
-            "f{at}() {{ \"$1\" {}/{name}; }}\n",
-            dir.path().display()
-        ));
+        script.push_str(&format!("f{at}() {{ \"$1\" {}/{name}; }}\n", dir.path().display()));
     }
     std::fs::write(state.join("files"), "0 new\n1 new\n2 new\n").unwrap();
     script.push_str(
         "sync() { :; }\n( trap 'rc=$?; [ \"$rc\" = 0 ] || ended \"$rc\"' EXIT; rename_files 0 1 2; exit 0 )\n",
     );
-    let output = std::process::Command::new("/bin/sh")
-        .args(["-c", &script])
-        .output()
-        .unwrap();
+    let output = std::process::Command::new("/bin/sh").args(["-c", &script]).output().unwrap();
     let output = String::from_utf8(output.stdout).unwrap();
-    let heads: Vec<&str> = output
-        .lines()
-        .filter_map(|l| l.strip_prefix("n "))
-        .collect();
-    assert_eq!(
-        heads,
-        ["end 0 10", "end 2 10", "end 1 3", "reason 1 1"],
-        "{output}"
-    );
+    let heads: Vec<&str> = output.lines().filter_map(|l| l.strip_prefix("n ")).collect();
+    assert_eq!(heads, ["end 0 10", "end 2 10", "end 1 3", "reason 1 1"], "{output}");
     assert!(dir.path().join("three").exists() && !dir.path().join("two").exists());
 }
 
@@ -52,29 +32,19 @@ fn sends_only_what_has_changed_and_everything_without_cmp() {
     let dir = tempfile::tempdir().unwrap();
     let old: Vec<u8> = (0..1_000_000_u32).map(|at| (at % 251) as u8).collect();
     std::fs::write(dir.path().join("old"), &old).unwrap();
-    for (size, has_cmp) in [
-        (900_000, true),
-        (1_000_000, true),
-        (1_001_000, true),
-        (900_000, false),
-    ] {
+    for (size, has_cmp) in [(900_000, true), (1_000_000, true), (1_001_000, true), (900_000, false)]
+    {
         let mut new = old.clone();
         new.resize(size, 9);
         for at in [0, 500_000, 500_001, size - 1] {
             new[at] ^= 1;
         }
         std::fs::write(dir.path().join("new"), &new).unwrap();
-        let missing = if has_cmp {
-            ""
-        } else {
-            "cmp() { return 127; }\n"
-        };
+        let missing = if has_cmp { "" } else { "cmp() { return 127; }\n" };
         let call = "N=n\nsend_changes old new\n";
         let script = [super::PRELUDE, include_str!("disk/disk.sh"), missing, call].concat();
-        let output = std::process::Command::new("/bin/sh")
-            .args(["-c", &script])
-            .current_dir(&dir)
-            .output();
+        let output =
+            std::process::Command::new("/bin/sh").args(["-c", &script]).current_dir(&dir).output();
         let output = output.unwrap().stdout;
         let (mut rest, mut patched) = (output.as_slice(), old.clone());
         patched.resize(size, 0);

@@ -58,12 +58,7 @@ pub struct HeadTail {
 impl HeadTail {
     /// Keeps up to `limit` bytes at each end.
     pub fn new(limit: usize) -> Self {
-        Self {
-            head: Vec::new(),
-            tail: VecDeque::new(),
-            limit,
-            total: 0,
-        }
+        Self { head: Vec::new(), tail: VecDeque::new(), limit, total: 0 }
     }
 
     pub fn push(&mut self, bytes: &[u8]) {
@@ -84,11 +79,7 @@ impl HeadTail {
         if omitted == 0 {
             return escape(&[&self.head[..], &tail].concat());
         }
-        format!(
-            "{}\n… {omitted} bytes omitted …\n{}",
-            escape(&self.head),
-            escape(&tail)
-        )
+        format!("{}\n… {omitted} bytes omitted …\n{}", escape(&self.head), escape(&tail))
     }
 }
 
@@ -118,9 +109,6 @@ mod tests {
 
     #[test]
     fn truncates_long_lines() {
-        assert_eq!(
-            escape_line("é".repeat(300).as_bytes()).chars().count(),
-            LINE_LIMIT + 1
-        );
+        assert_eq!(escape_line("é".repeat(300).as_bytes()).chars().count(), LINE_LIMIT + 1);
     }
 }

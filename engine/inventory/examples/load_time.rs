@@ -18,9 +18,7 @@ fn main() -> miette::Result<()> {
             .filter(|h| inventory.connection(h, &Overrides::default()).is_ok())
             .count();
         let connected = start.elapsed();
-        let bytes = list_json(&inventory, None, Secrets::Masked)
-            .to_string()
-            .len();
+        let bytes = list_json(&inventory, None, Secrets::Masked).to_string().len();
         println!(
             "{} hosts: load {loaded:.1?}, connections of {connections} {:.1?}, list of {bytes} bytes {:.1?}",
             inventory.hosts().len(),

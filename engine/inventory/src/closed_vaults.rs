@@ -10,13 +10,7 @@ use crate::value::{Layer, VAULT_KEY, Var, marked};
 use crate::vault::VaultError;
 
 fn is_wrong_password(problem: &Problem) -> bool {
-    matches!(
-        *problem.kind,
-        ProblemKind::Vault {
-            error: VaultError::WrongPassword(_),
-            ..
-        }
-    )
+    matches!(*problem.kind, ProblemKind::Vault { error: VaultError::WrongPassword(_), .. })
 }
 
 impl Inventory {
@@ -32,11 +26,7 @@ impl Inventory {
         if vaults.ids.is_empty() || vaults.has_opened_any() {
             return (closed, errors);
         }
-        let wrong = closed
-            .iter()
-            .cloned()
-            .chain(self.skipped_vaults())
-            .find(is_wrong_password);
+        let wrong = closed.iter().cloned().chain(self.skipped_vaults()).find(is_wrong_password);
         match wrong.filter(|_| !self.opens_any_vault()) {
             Some(problem) => {
                 errors.push(problem);
@@ -48,14 +38,12 @@ impl Inventory {
 
     /// The encrypted files in an inventory's directory that were left out.
     fn skipped_vaults(&self) -> impl Iterator<Item = Problem> {
-        self.warnings
-            .iter()
-            .filter_map(|warning| match &*warning.kind {
-                ProblemKind::Unused(kind) if matches!(**kind, ProblemKind::Vault { .. }) => {
-                    Some(Problem::new((**kind).clone(), warning.location.clone()))
-                }
-                _ => None,
-            })
+        self.warnings.iter().filter_map(|warning| match &*warning.kind {
+            ProblemKind::Unused(kind) if matches!(**kind, ProblemKind::Vault { .. }) => {
+                Some(Problem::new((**kind).clone(), warning.location.clone()))
+            }
+            _ => None,
+        })
     }
 
     /// Tries the `!vault` values in a variable, until a password has opened something.
@@ -91,9 +79,7 @@ impl Inventory {
         let var = self.var(host, name);
         if var.is_some_and(|var| var.unevaluated.is_some()) {
             let read = self.variables_read(host, name);
-            return read
-                .iter()
-                .find_map(|(host, name)| self.overriding_vault(host, name));
+            return read.iter().find_map(|(host, name)| self.overriding_vault(host, name));
         }
         self.overriding_vault(host, name)
     }

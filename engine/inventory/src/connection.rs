@@ -35,21 +35,11 @@ const ENGINE_OPTIONS: Names = &[
 const ADDRESS: Names = &["ansible_ssh_host", "ansible_host", "host"];
 const PORT: Names = &["ansible_ssh_port", "ansible_port", "port"];
 const USER: Names = &["ansible_ssh_user", "ansible_user", "user"];
-const KEY_FILE: Names = &[
-    "ansible_ssh_private_key_file",
-    "ansible_private_key_file",
-    "private_key_file",
-];
+const KEY_FILE: Names =
+    &["ansible_ssh_private_key_file", "ansible_private_key_file", "private_key_file"];
 const KEY: Names = &["ansible_ssh_private_key", "ansible_private_key"];
-const PASSPHRASE: Names = &[
-    "ansible_ssh_private_key_passphrase",
-    "ansible_private_key_passphrase",
-];
-const PASSWORD: Names = &[
-    "ansible_ssh_password",
-    "ansible_ssh_pass",
-    "ansible_password",
-];
+const PASSPHRASE: Names = &["ansible_ssh_private_key_passphrase", "ansible_private_key_passphrase"];
+const PASSWORD: Names = &["ansible_ssh_password", "ansible_ssh_pass", "ansible_password"];
 const SSH_PROGRAM: Names = &["ansible_ssh_executable"];
 const SSH_ARGS: Names = &["ansible_ssh_args"];
 const COMMON_ARGS: Names = &["ansible_ssh_common_args", "ssh_common_args"];
@@ -62,11 +52,8 @@ const BECOME_METHOD: Names = &["ansible_become_method", "become_method"];
 const BECOME_USER: Names = &["ansible_sudo_user", "ansible_become_user", "become_user"];
 const BECOME_PROGRAM: Names = &["ansible_sudo_exe", "ansible_become_exe"];
 const BECOME_FLAGS: Names = &["ansible_sudo_flags", "ansible_become_flags"];
-const BECOME_PASSWORD: Names = &[
-    "ansible_sudo_pass",
-    "ansible_become_pass",
-    "ansible_become_password",
-];
+const BECOME_PASSWORD: Names =
+    &["ansible_sudo_pass", "ansible_become_pass", "ansible_become_password"];
 
 #[rustfmt::skip]
 const ALL: [Names; 21] = [
@@ -82,8 +69,7 @@ const HOST_ONLY: [&str; 3] = ["host", "port", "user"];
 /// Ansible's names of all connection variables.
 pub(crate) fn variables() -> impl Iterator<Item = &'static str> {
     let all = ALL.into_iter().flatten().copied();
-    all.filter(|name| name.starts_with("ansible_"))
-        .chain(kubectl::variables())
+    all.filter(|name| name.starts_with("ansible_")).chain(kubectl::variables())
 }
 
 /// Whether a connection variable holds a password or a key.
@@ -96,11 +82,7 @@ pub(crate) fn is_credential(name: &str) -> bool {
 /// All names of the setting that has this one.
 pub(crate) fn aliases(name: &str) -> impl Iterator<Item = &'static str> {
     let names = ALL.into_iter().find(|names| names.contains(&name));
-    names
-        .into_iter()
-        .flatten()
-        .copied()
-        .filter(|name| !HOST_ONLY.contains(name))
+    names.into_iter().flatten().copied().filter(|name| !HOST_ONLY.contains(name))
 }
 
 /// Connection options from the command line. They override the inventory.
@@ -145,23 +127,16 @@ fn is_user_char(c: char) -> bool {
 impl Inventory {
     /// How to reach a host. The error lists every invalid connection variable.
     pub fn connection(&self, host: &HostName, overrides: &Overrides) -> Result<Connection, Errors> {
-        let (connection, mut problems) = self
-            .read_connection(host, overrides)
-            .ok_or_else(|| unknown_host(host))?;
+        let (connection, mut problems) =
+            self.read_connection(host, overrides).ok_or_else(|| unknown_host(host))?;
         problems.retain(|problem| !problem.kind.is_warning());
         Errors::unless_empty(problems, connection)
     }
 
     /// The kind of a host's connection. [`Self::connection`] reports an invalid one.
     pub fn transport(&self, host: &HostName, overrides: &Overrides) -> Transport {
-        let mut reader = ConnectionReader {
-            vars: VarReader::new(self, host),
-            secrets: Vec::new(),
-        };
-        overrides
-            .transport
-            .or_else(|| reader.transport(TRANSPORT))
-            .unwrap_or_default()
+        let mut reader = ConnectionReader { vars: VarReader::new(self, host), secrets: Vec::new() };
+        overrides.transport.or_else(|| reader.transport(TRANSPORT)).unwrap_or_default()
     }
 
     /// The connection as far as it can be read, with errors and warnings.
@@ -170,10 +145,7 @@ impl Inventory {
         host: &HostName,
         overrides: &Overrides,
     ) -> Option<(Connection, Vec<Problem>)> {
-        let mut reader = ConnectionReader {
-            vars: VarReader::new(self, host),
-            secrets: Vec::new(),
-        };
+        let mut reader = ConnectionReader { vars: VarReader::new(self, host), secrets: Vec::new() };
         self.trace_secrets([host]);
         reader.vars.problems = self.file_problems(host).1;
         let connection = reader.read(overrides)?;
@@ -207,10 +179,7 @@ impl Inventory {
                 && var.value.as_str().is_some_and(|text| !text.is_empty());
             let name = (*name).to_owned();
             is_plain.then(|| {
-                Problem::new(
-                    ProblemKind::PlainPassword { name },
-                    var.origin.location.clone(),
-                )
+                Problem::new(ProblemKind::PlainPassword { name }, var.origin.location.clone())
             })
         });
         plain.collect()
@@ -232,19 +201,14 @@ impl ConnectionReader<'_> {
         }
         let port = self.vars.port(&self.names(PORT));
         let user = self.unless("-u", USER, &overrides.user, Self::user_name);
-        let private_key_file = self.unless(
-            "--private-key",
-            KEY_FILE,
-            &overrides.private_key_file,
-            Self::text,
-        );
+        let private_key_file =
+            self.unless("--private-key", KEY_FILE, &overrides.private_key_file, Self::text);
         let ssh_args = self.ssh_args(overrides);
         let timeout = self.timeout();
         if let Some((_, var)) = VarReader::new(self.vars.inventory, self.vars.host).find(KEY) {
             let reason = "a key in a variable isn't supported; add it to your agent with `ssh-add`"
                 .to_owned();
-            self.vars
-                .report(ProblemKind::Ignored { reason }, &var.origin.location);
+            self.vars.report(ProblemKind::Ignored { reason }, &var.origin.location);
         }
         Some(Connection {
             transport,
@@ -312,8 +276,7 @@ impl ConnectionReader<'_> {
             found.filter(|(_, var)| value != *given && var.origin.layer != Layer::Config)
         {
             let name = name.to_owned();
-            self.vars
-                .report(ProblemKind::Overridden { name, flag }, &var.origin.location);
+            self.vars.report(ProblemKind::Overridden { name, flag }, &var.origin.location);
         }
         given.clone()
     }
@@ -346,9 +309,7 @@ impl ConnectionReader<'_> {
     }
 
     fn user_name(&mut self, names: Names) -> Option<String> {
-        let user = self
-            .vars
-            .word(&self.names(names), "as a user name", is_user_char);
+        let user = self.vars.word(&self.names(names), "as a user name", is_user_char);
         self.keep_secret(names, &user);
         user
     }
@@ -358,9 +319,7 @@ impl ConnectionReader<'_> {
         let (inventory, host) = (self.vars.inventory, self.vars.host);
         let found = VarReader::new(inventory, host).text(TRANSPORT);
         found.is_some_and(|found| ENGINES.contains(&found.text.as_str()))
-            && inventory
-                .hosts_of(MEMBER_GROUP)
-                .is_some_and(|members| members.contains(host))
+            && inventory.hosts_of(MEMBER_GROUP).is_some_and(|members| members.contains(host))
     }
 
     fn transport(&mut self, names: Names) -> Option<Transport> {
@@ -397,14 +356,11 @@ impl ConnectionReader<'_> {
         }
         let (host, known_problems) = (self.vars.host, self.vars.problems.len());
         let location = self.vars.inventory.location_of(host)?;
-        if let Some((name, var)) = self
-            .vars
-            .find(&names)
-            .filter(|(_, var)| var.secrecy == Secrecy::Vault)
+        if let Some((name, var)) =
+            self.vars.find(&names).filter(|(_, var)| var.secrecy == Secrecy::Vault)
         {
             let name = name.to_owned();
-            self.vars
-                .report(ProblemKind::Revealed { name }, &var.origin.location);
+            self.vars.report(ProblemKind::Revealed { name }, &var.origin.location);
         }
         if let Some(address) = self.vars.word(&names, purpose, is_address_char) {
             return Some(address);
@@ -416,14 +372,7 @@ impl ConnectionReader<'_> {
             invalid_word(host.as_str(), is_address_char).filter(|_| transport != Transport::Local)
         {
             let name = printable(host.as_str());
-            self.vars.report(
-                ProblemKind::Unsafe {
-                    name,
-                    purpose,
-                    reason,
-                },
-                location,
-            );
+            self.vars.report(ProblemKind::Unsafe { name, purpose, reason }, location);
             return Some("unknown".to_owned());
         }
         Some(host.to_string())
@@ -438,18 +387,10 @@ impl ConnectionReader<'_> {
         if self.vars.boolean(KEY_CHECKING) == Some(false) {
             all.extend(["-o", "StrictHostKeyChecking=no"].map(str::to_owned));
         }
-        let common = self.unless(
-            "--ssh-common-args",
-            COMMON_ARGS,
-            &overrides.ssh_common_args,
-            Self::words,
-        );
-        let extra = self.unless(
-            "--ssh-extra-args",
-            EXTRA_ARGS,
-            &overrides.ssh_extra_args,
-            Self::words,
-        );
+        let common =
+            self.unless("--ssh-common-args", COMMON_ARGS, &overrides.ssh_common_args, Self::words);
+        let extra =
+            self.unless("--ssh-extra-args", EXTRA_ARGS, &overrides.ssh_extra_args, Self::words);
         all.extend([common, extra].into_iter().flatten().flatten());
         all
     }
@@ -460,23 +401,14 @@ impl ConnectionReader<'_> {
             return None;
         }
         // sudo is the only method. This reports others.
-        self.vars
-            .choice(BECOME_METHOD, &[("sudo", ()), ("ansible.builtin.sudo", ())]);
-        let user = self.unless(
-            "--become-user",
-            BECOME_USER,
-            &overrides.become_user,
-            Self::user_name,
-        );
+        self.vars.choice(BECOME_METHOD, &[("sudo", ()), ("ansible.builtin.sudo", ())]);
+        let user =
+            self.unless("--become-user", BECOME_USER, &overrides.become_user, Self::user_name);
         let program = self.vars.words(BECOME_PROGRAM);
         Some(Become {
             user: user.unwrap_or_else(|| "root".into()),
             flags: self.vars.words(BECOME_FLAGS),
-            program: if program == ["sudo"] {
-                Vec::new()
-            } else {
-                program
-            },
+            program: if program == ["sudo"] { Vec::new() } else { program },
         })
     }
 }

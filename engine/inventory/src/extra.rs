@@ -60,13 +60,8 @@ pub fn inline_pairs(text: &str) -> Vec<(String, Value)> {
         return fields.into_iter().flatten().collect();
     }
     let whole = text.split_once('=').filter(|_| !text.starts_with('@'));
-    let pairs = pairs(text)
-        .or(whole.map(|pair| vec![pair]))
-        .unwrap_or_default();
-    pairs
-        .iter()
-        .map(|(name, value)| (name.trim().to_owned(), unquote(value).into()))
-        .collect()
+    let pairs = pairs(text).or(whole.map(|pair| vec![pair])).unwrap_or_default();
+    pairs.iter().map(|(name, value)| (name.trim().to_owned(), unquote(value).into())).collect()
 }
 
 impl Inventory {
@@ -100,32 +95,22 @@ impl Inventory {
         parameters: Option<&Parameters>,
         files: &dyn InventoryFiles,
     ) -> Result<Arguments, Errors> {
-        let reader = ExtraReader {
-            inventory: self,
-            parameters,
-        };
+        let reader = ExtraReader { inventory: self, parameters };
         let mut vars = Vars::new();
         for text in given {
             vars.extend(reader.read(text, files)?);
         }
         Arc::make_mut(&mut self.extra).extend(vars.clone());
-        let secrets = parameters
-            .into_iter()
-            .flatten()
-            .filter(|(_, is_secret)| **is_secret);
+        let secrets = parameters.into_iter().flatten().filter(|(_, is_secret)| **is_secret);
         let secrets = secrets.map(|(name, _)| name).chain(&self.inherited_secrets);
         self.secret_flow = Arc::new(SecretFlow::new(secrets.cloned().collect()).into());
         if !vars.is_empty() {
             self.trace_secrets(self.hosts());
         }
-        let reader = ExtraReader {
-            inventory: self,
-            parameters,
-        };
+        let reader = ExtraReader { inventory: self, parameters };
         let (mut arguments, mut problems) = (Arguments::default(), Vec::new());
-        let (unused, used): (Vec<_>, Vec<_>) = vars
-            .iter()
-            .partition(|(name, var)| reader.is_for_other_tool(name, var));
+        let (unused, used): (Vec<_>, Vec<_>) =
+            vars.iter().partition(|(name, var)| reader.is_for_other_tool(name, var));
         problems.extend(reader.unused_warning(&unused));
         for (name, var) in used {
             problems.extend(reader.sort(name, var, &mut arguments).err());
@@ -139,11 +124,7 @@ impl Inventory {
     /// Whether a variable of this name can make a difference.
     pub fn uses(&self, name: &str) -> bool {
         let is_in_template = |var: &Var| {
-            let text = var
-                .unevaluated
-                .as_ref()
-                .map(Value::to_string)
-                .unwrap_or_default();
+            let text = var.unevaluated.as_ref().map(Value::to_string).unwrap_or_default();
             let mut words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
             words.any(|word| word == name)
         };
@@ -165,9 +146,7 @@ pub(crate) fn is_own_variable(name: &str) -> bool {
 
 fn own_variables<'a>() -> impl Iterator<Item = &'a str> {
     let others = [&VARIABLES[..], &FOREIGN_VARIABLES, &WITHOUT_EFFECT].concat();
-    connection::variables()
-        .map(|name| -> &'a str { name })
-        .chain(others)
+    connection::variables().map(|name| -> &'a str { name }).chain(others)
 }
 
 struct ExtraReader<'a> {
@@ -202,9 +181,7 @@ impl ExtraReader<'_> {
         let mut unused = unused.to_vec();
         unused.sort_by_cached_key(|(name, _)| nearest(name, self.known_names()).is_none());
         let shown = unused.iter().take(3);
-        let shown: Vec<_> = shown
-            .map(|(name, _)| format!("`{}`", printable(name)))
-            .collect();
+        let shown: Vec<_> = shown.map(|(name, _)| format!("`{}`", printable(name))).collect();
         let reason = match unused.len() - shown.len() {
             0 => format!("nothing uses {}", shown.join(", ")),
             more => format!("nothing uses {} and {more} more", shown.join(", ")),
@@ -215,10 +192,7 @@ impl ExtraReader<'_> {
 
     fn read(&self, text: &str, files: &dyn InventoryFiles) -> Result<Vars, Problem> {
         let location = Location::without_text("-e");
-        let origin = Origin {
-            layer: Layer::Extra,
-            location: location.clone(),
-        };
+        let origin = Origin { layer: Layer::Extra, location: location.clone() };
         if let Some(path) = text.strip_prefix('@') {
             let context = &self.inventory.context;
             let path = context.process.expand_home(path);
@@ -230,12 +204,8 @@ impl ExtraReader<'_> {
         if text.trim_start().starts_with(['{', '[']) {
             // Errors must not quote it: which of its values are secrets isn't known yet.
             let vars = parse_vars(&InputText::new("-e", text), &Layer::Extra, &mut Vec::new());
-            let mut vars = vars.map_err(|problem| Problem {
-                location,
-                ..problem
-            })?;
-            vars.values_mut()
-                .for_each(|var| var.origin = origin.clone());
+            let mut vars = vars.map_err(|problem| Problem { location, ..problem })?;
+            vars.values_mut().for_each(|var| var.origin = origin.clone());
             return Ok(vars);
         }
         let pairs = self.split(text).ok_or_else(|| {
@@ -243,10 +213,7 @@ impl ExtraReader<'_> {
             Problem::new(ProblemKind::ExtraWithoutValue { text }, location)
         })?;
         let var = |value: &str| Var::new(Value::from(value).into(), origin.clone());
-        Ok(pairs
-            .iter()
-            .map(|(name, value)| (name.trim().to_owned(), var(value)))
-            .collect())
+        Ok(pairs.iter().map(|(name, value)| (name.trim().to_owned(), var(value))).collect())
     }
 
     /// A parameter's value may have spaces and quotes in it. So it only ends before words that set
@@ -262,10 +229,7 @@ impl ExtraReader<'_> {
             !self.is_parameter(first.trim()) || pairs.len() > 1 && pairs.iter().all(is_meant)
         });
         Some(match pairs {
-            Some(pairs) => pairs
-                .iter()
-                .map(|(name, value)| (*name, unquote(value)))
-                .collect(),
+            Some(pairs) => pairs.iter().map(|(name, value)| (*name, unquote(value))).collect(),
             None => vec![(first, whole)],
         })
     }
@@ -276,23 +240,15 @@ impl ExtraReader<'_> {
         let is_encrypted = var.secrecy == Secrecy::Vault || var.value.get(VAULT_KEY).is_some();
         if let Some(is_secret) = self.parameters.and_then(|all| all.get(name)) {
             if is_encrypted && !is_secret {
-                return problem(ProblemKind::SecretShown {
-                    name: name.to_owned(),
-                });
+                return problem(ProblemKind::SecretShown { name: name.to_owned() });
             }
             if !is_secret && self.inventory.secrecy_by_use(name, &var.value) == Secrecy::Password {
-                return problem(ProblemKind::PasswordShown {
-                    name: name.to_owned(),
-                });
+                return problem(ProblemKind::PasswordShown { name: name.to_owned() });
             }
             if !is_secret && has_url_password(&var.value) {
-                return problem(ProblemKind::UrlPasswordShown {
-                    name: name.to_owned(),
-                });
+                return problem(ProblemKind::UrlPasswordShown { name: name.to_owned() });
             }
-            arguments
-                .parameters
-                .insert(name.to_owned(), self.decrypted(name, var)?);
+            arguments.parameters.insert(name.to_owned(), self.decrypted(name, var)?);
             return Ok(());
         }
         if self.inventory.uses(name) {
@@ -301,11 +257,9 @@ impl ExtraReader<'_> {
                 || self.inventory.has_secret(name, &var.value)
             {
                 true => arguments.secret_variables.push(name.to_owned()),
-                false => drop(
-                    arguments
-                        .variables
-                        .insert(name.to_owned(), var.marked().into_owned()),
-                ),
+                false => {
+                    drop(arguments.variables.insert(name.to_owned(), var.marked().into_owned()))
+                }
             }
             return Ok(());
         }
@@ -317,10 +271,7 @@ impl ExtraReader<'_> {
                 arguments.parameters.insert(name.to_owned(), Value::Null);
                 Ok(())
             }
-            suggestion => problem(ProblemKind::UnknownExtra {
-                name: printable(name),
-                suggestion,
-            }),
+            suggestion => problem(ProblemKind::UnknownExtra { name: printable(name), suggestion }),
         }
     }
 
@@ -330,16 +281,10 @@ impl ExtraReader<'_> {
             let value = var.written();
             return Ok(marked(value, UNSAFE_KEY).map_or_else(|| value.clone(), Value::from));
         };
-        self.inventory
-            .decrypt(text)
-            .map(Value::from)
-            .map_err(|error| {
-                let what = format!("`{name}`");
-                Problem::new(
-                    ProblemKind::Vault { what, error },
-                    var.origin.location.clone(),
-                )
-            })
+        self.inventory.decrypt(text).map(Value::from).map_err(|error| {
+            let what = format!("`{name}`");
+            Problem::new(ProblemKind::Vault { what, error }, var.origin.location.clone())
+        })
     }
 }
 
@@ -361,10 +306,7 @@ fn pairs(text: &str) -> Option<Vec<(&str, &str)>> {
         }
         c.is_whitespace() && quote.is_none() && braces == 0
     });
-    let is_name = |name: &str| {
-        name.chars()
-            .all(|c| c.is_alphanumeric() || "_-".contains(c))
-    };
+    let is_name = |name: &str| name.chars().all(|c| c.is_alphanumeric() || "_-".contains(c));
     let pair =
         |word| str::split_once(word, '=').filter(|(name, _)| !name.is_empty() && is_name(name));
     words.filter(|word| !word.is_empty()).map(pair).collect()

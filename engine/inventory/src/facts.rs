@@ -36,9 +36,8 @@ const NAMES: [&str; 16] = [
     "all_ipv6_addresses",
 ];
 /// How the names of network interfaces start. Each interface is a fact.
-const INTERFACES: [&str; 12] = [
-    "eth", "eno", "enp", "ens", "enx", "enX", "em", "bond", "br", "ib", "vlan", "wg",
-];
+const INTERFACES: [&str; 12] =
+    ["eth", "eno", "enp", "ens", "enx", "enX", "em", "bond", "br", "ib", "vlan", "wg"];
 /// `ID` in `/etc/os-release`, and Ansible's names for the distribution and its family.
 const DISTRIBUTIONS: [(&str, &str, &str); 12] = [
     ("debian", "Debian", "Debian"),
@@ -109,11 +108,7 @@ impl Facts {
     }
 
     fn add_address(&mut self, is_v4: bool, interface: &str, address: &str) {
-        let all = if is_v4 {
-            "all_ipv4_addresses"
-        } else {
-            "all_ipv6_addresses"
-        };
+        let all = if is_v4 { "all_ipv4_addresses" } else { "all_ipv6_addresses" };
         if let Value::Array(all) = self.0.entry(all).or_insert(json!([])) {
             all.push(address.into());
         }

@@ -74,8 +74,6 @@ impl Inventory {
         let written = as_written.hook_files(group).unwrap_or_default();
         let used = self.hook_files(group).unwrap_or_default();
         let names = written.into_iter().map(|file| file.name);
-        names
-            .filter(|name| used.iter().all(|file| file.name != *name))
-            .collect()
+        names.filter(|name| used.iter().all(|file| file.name != *name)).collect()
     }
 }

@@ -109,11 +109,8 @@ impl Inventory {
             secret_flow: Arc::default(),
             too_costly: Arc::default(),
         };
-        inventory.host_names = inventory
-            .hosts_below("all")
-            .into_iter()
-            .map(HostName::new)
-            .collect();
+        inventory.host_names =
+            inventory.hosts_below("all").into_iter().map(HostName::new).collect();
         if !inventory.all_files().any(VarsFile::is_vault) {
             let names = inventory.all_vars().flat_map(Vars::keys).cloned();
             inventory.variable_names = Some(Arc::new(names.collect()));
@@ -195,21 +192,15 @@ impl Inventory {
 
     /// The hosts of a group and its child groups; `None` if there is no such group.
     pub fn hosts_of(&self, group: &str) -> Option<Vec<HostName>> {
-        self.groups.contains_key(group).then(|| {
-            self.hosts_below(group)
-                .into_iter()
-                .map(HostName::new)
-                .collect()
-        })
+        self.groups
+            .contains_key(group)
+            .then(|| self.hosts_below(group).into_iter().map(HostName::new).collect())
     }
 
     /// The groups of a host, including inherited ones: `all` first, then in order of increasing
     /// precedence.
     pub fn groups_of(&self, host: &HostName) -> impl Iterator<Item = &str> {
-        self.hosts
-            .get(host.as_str())
-            .into_iter()
-            .flat_map(|h| h.groups.iter().map(String::as_str))
+        self.hosts.get(host.as_str()).into_iter().flat_map(|h| h.groups.iter().map(String::as_str))
     }
 
     pub fn has_host(&self, host: &HostName) -> bool {
@@ -258,20 +249,13 @@ impl Inventory {
     /// The variables of all groups, hosts and files.
     pub(crate) fn all_vars(&self) -> impl Iterator<Item = &Vars> {
         let groups = self.groups.values().map(|g| &g.vars);
-        let files = self
-            .all_files()
-            .filter_map(|file| file.vars(&self.context.vaults).ok());
-        groups
-            .chain(self.hosts.values().map(|h| &h.vars))
-            .chain([&*self.extra])
-            .chain(files)
+        let files = self.all_files().filter_map(|file| file.vars(&self.context.vaults).ok());
+        groups.chain(self.hosts.values().map(|h| &h.vars)).chain([&*self.extra]).chain(files)
     }
 
     fn all_files(&self) -> impl Iterator<Item = &VarsFile> {
         let of_groups = self.groups.values().flat_map(|g| g.files.iter().flatten());
-        of_groups
-            .chain(self.hosts.values().flat_map(|h| &h.files))
-            .map(|file| &**file)
+        of_groups.chain(self.hosts.values().flat_map(|h| &h.files)).map(|file| &**file)
     }
 
     /// A host's variables in Ansible's order of precedence, the lowest first: groups by depth,
@@ -281,11 +265,7 @@ impl Inventory {
         let Some(host) = self.hosts.get(host.as_str()) else {
             return Vec::new();
         };
-        let groups: Vec<&Group> = host
-            .groups
-            .iter()
-            .filter_map(|g| self.groups.get(g))
-            .collect();
+        let groups: Vec<&Group> = host.groups.iter().filter_map(|g| self.groups.get(g)).collect();
         let mut layers: Vec<_> = groups.iter().map(|g| VarsLayer::Vars(&g.vars)).collect();
         // `all` is first in the host's groups.
         let (all, others) = groups.split_at(groups.len().min(1));
@@ -317,10 +297,7 @@ impl Inventory {
     }
 
     pub(crate) fn decrypt(&self, text: &str) -> Result<String, VaultError> {
-        let mut known = self
-            .decrypted
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.decrypted.lock().unwrap_or_else(PoisonError::into_inner);
         let open = || self.context.vaults.open_text(text).map(SecretText::new);
         let result = known.entry(text.to_owned()).or_insert_with(open).clone();
         result.map(|plain| plain.expose().to_owned())
@@ -334,10 +311,8 @@ impl Inventory {
             let Some(winner) = var.origin.layer.group() else {
                 continue;
             };
-            let rivals: Vec<&Var> = self
-                .groups_of(host)
-                .filter_map(|g| self.group_var(g, name))
-                .collect();
+            let rivals: Vec<&Var> =
+                self.groups_of(host).filter_map(|g| self.group_var(g, name)).collect();
             for rival in &rivals {
                 let Some(group) = rival.origin.layer.group() else {
                     continue;

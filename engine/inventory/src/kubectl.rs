@@ -18,10 +18,7 @@ pub(crate) const POD: &str = "ansible_kubectl_pod";
 const CONTAINER: Names = &["ansible_kubectl_container"];
 const EXTRA_ARGS: Names = &["ansible_kubectl_extra_args"];
 const ENVIRONMENT: Names = &["ansible_kubectl_local_env_vars"];
-const VERIFY: Names = &[
-    "ansible_kubectl_validate_certs",
-    "ansible_kubectl_verify_ssl",
-];
+const VERIFY: Names = &["ansible_kubectl_validate_certs", "ansible_kubectl_verify_ssl"];
 /// Settings that become flags of kubectl.
 #[rustfmt::skip]
 const FLAGS: [(&str, Names); 7] = [
@@ -56,16 +53,10 @@ pub(crate) fn read(vars: &mut VarReader<'_>) -> KubectlOptions {
     report_unknown(vars);
     report_environment(vars);
     refuse(vars, LOGIN);
-    report(
-        vars,
-        &["etcd_container"],
-        "in a pod, `ansible_kubectl_container` names the container",
-    );
+    report(vars, &["etcd_container"], "in a pod, `ansible_kubectl_container` names the container");
     let mut flags = Vec::new();
     for (flag, names) in FLAGS {
-        if vars
-            .find(names)
-            .is_some_and(|(_, var)| !var.value.is_string() && !var.value.is_number())
+        if vars.find(names).is_some_and(|(_, var)| !var.value.is_string() && !var.value.is_number())
         {
             // A whole kubeconfig has keys, so the message doesn't quote it.
             report(vars, names, "it must be a name or a path");
@@ -81,26 +72,20 @@ pub(crate) fn read(vars: &mut VarReader<'_>) -> KubectlOptions {
         }
     }
     flags.extend(
-        vars.boolean(VERIFY)
-            .map(|verifies| format!("--insecure-skip-tls-verify={}", !verifies)),
+        vars.boolean(VERIFY).map(|verifies| format!("--insecure-skip-tls-verify={}", !verifies)),
     );
     let extra = vars.words(EXTRA_ARGS);
-    let is_secret = vars
-        .find(EXTRA_ARGS)
-        .is_some_and(|(_, var)| var.secrecy >= Secrecy::Password);
+    let is_secret = vars.find(EXTRA_ARGS).is_some_and(|(_, var)| var.secrecy >= Secrecy::Password);
     match is_secret
-        || extra
-            .iter()
-            .any(|word| word.starts_with("--token") || word.starts_with("--password"))
+        || extra.iter().any(|word| word.starts_with("--token") || word.starts_with("--password"))
     {
         true => refuse(vars, EXTRA_ARGS),
         false => flags.extend(extra),
     }
     KubectlOptions {
         flags,
-        container: vars.word(CONTAINER, "as a container's name", |c| {
-            c.is_ascii_alphanumeric() || c == '-'
-        }),
+        container: vars
+            .word(CONTAINER, "as a container's name", |c| c.is_ascii_alphanumeric() || c == '-'),
         environment: environment(vars),
     }
 }
@@ -114,14 +99,7 @@ fn report(vars: &mut VarReader<'_>, names: Names, reason: &'static str) {
     if let Some((name, var)) = vars.find(names) {
         let (name, purpose) = (name.to_owned(), "for kubectl");
         let place = Location::without_text(var.origin.location.to_string());
-        vars.report(
-            ProblemKind::Unsafe {
-                name,
-                purpose,
-                reason,
-            },
-            &place,
-        );
+        vars.report(ProblemKind::Unsafe { name, purpose, reason }, &place);
     }
 }
 
@@ -132,10 +110,7 @@ fn environment(vars: &mut VarReader<'_>) -> Vec<(String, SecretText)> {
     let entry = |(name, value): (&String, &Value)| {
         Some((name.clone(), SecretText::new(value.as_str()?.to_owned())))
     };
-    let entries = var
-        .value
-        .as_object()
-        .and_then(|all| all.iter().map(entry).collect());
+    let entries = var.value.as_object().and_then(|all| all.iter().map(entry).collect());
     entries.unwrap_or_else(|| {
         report(vars, ENVIRONMENT, "it must be a mapping of names to text");
         Vec::new()

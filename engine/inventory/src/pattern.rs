@@ -14,10 +14,7 @@ use crate::text::{nearest, printable};
 pub enum PatternError {
     /// Only spaces and separators.
     #[error("the host pattern `{0}` is empty")]
-    #[diagnostic(
-        code(runbook::inventory::pattern_empty),
-        help("`all` matches every host")
-    )]
+    #[diagnostic(code(runbook::inventory::pattern_empty), help("`all` matches every host"))]
     Empty(String),
     /// Neither a host nor a group.
     #[error("`{pattern}` is not a host or group in the inventory")]
@@ -100,10 +97,7 @@ impl Inventory {
             return Ok(matching);
         }
         let count = matching.len();
-        let out_of_range = || PatternError::Subscript {
-            pattern: printable(part),
-            count,
-        };
+        let out_of_range = || PatternError::Subscript { pattern: printable(part), count };
         // Negative subscripts count from the end.
         let index = |i: i64| {
             let i = if i < 0 { i + count as i64 } else { i };
@@ -150,9 +144,7 @@ impl Inventory {
         match name {
             name if name.starts_with('@') => {
                 let file = printable(&name[1..]);
-                Some(format!(
-                    "to pass the hosts in a file: --limit \"$(paste -sd, {file})\""
-                ))
+                Some(format!("to pass the hosts in a file: --limit \"$(paste -sd, {file})\""))
             }
             "localhost" | "127.0.0.1" | "::1" => {
                 Some("add it to the inventory: `localhost ansible_connection=local`".into())
@@ -172,12 +164,7 @@ fn split(pattern: &str) -> Vec<String> {
     } else {
         split_at_colons(pattern)
     };
-    parts
-        .into_iter()
-        .map(str::trim)
-        .filter(|p| !p.is_empty())
-        .map(str::to_owned)
-        .collect()
+    parts.into_iter().map(str::trim).filter(|p| !p.is_empty()).map(str::to_owned).collect()
 }
 
 /// Splits at colons and spaces that aren't in brackets.
@@ -227,12 +214,8 @@ fn split_subscript(part: &str) -> Option<(&str, Subscript)> {
     if name.is_empty() {
         return None;
     }
-    let number = |t: &str| {
-        t.bytes()
-            .all(|b| b.is_ascii_digit())
-            .then(|| t.parse::<i64>().ok())
-            .flatten()
-    };
+    let number =
+        |t: &str| t.bytes().all(|b| b.is_ascii_digit()).then(|| t.parse::<i64>().ok()).flatten();
     let negative = || inner.strip_prefix('-').and_then(number).map(|i| -i);
     if let Some(first) = number(inner).or_else(negative) {
         return Some((name, Subscript { first, last: None }));

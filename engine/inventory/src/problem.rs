@@ -64,12 +64,8 @@ impl InputText {
 
     fn line_starts(&self) -> &[usize] {
         self.line_starts.get_or_init(|| {
-            let ends = self
-                .text
-                .bytes()
-                .enumerate()
-                .filter(|(_, b)| *b == b'\n')
-                .map(|(i, _)| i + 1);
+            let ends =
+                self.text.bytes().enumerate().filter(|(_, b)| *b == b'\n').map(|(i, _)| i + 1);
             std::iter::once(0).chain(ends).collect()
         })
     }
@@ -149,15 +145,11 @@ fn mask_private_keys(text: &mut String) {
     let mut at = 0;
     while let Some(label) = text[at..].find(LABEL) {
         let start = at + label + LABEL.len();
-        let end = text[start..]
-            .find("-----END")
-            .map_or(text.len(), |end| start + end);
+        let end = text[start..].find("-----END").map_or(text.len(), |end| start + end);
         let mut masked = String::new();
         mask(&text[start..end], &mut masked);
         text.replace_range(start..end, &masked);
-        at = text[end..]
-            .find(LABEL)
-            .map_or(text.len(), |label| end + label + LABEL.len());
+        at = text[end..].find(LABEL).map_or(text.len(), |label| end + label + LABEL.len());
     }
 }
 
@@ -189,9 +181,9 @@ fn secret_values(line: &str) -> Vec<Range<usize>> {
     while let Some(sep) = line[at..].find(['=', ':']).map(|i| i + at) {
         at = sep + 1;
         let before = line[..sep].trim_end().trim_end_matches(['"', '\'']);
-        let name = &before[before.rfind(|c| !is_word(c)).map_or(0, |i| {
-            i + before[i..].chars().next().map_or(1, char::len_utf8)
-        })..];
+        let name = &before[before
+            .rfind(|c| !is_word(c))
+            .map_or(0, |i| i + before[i..].chars().next().map_or(1, char::len_utf8))..];
         if name.is_empty() || !is_secret_name(name) {
             continue;
         }
@@ -249,10 +241,7 @@ impl Location {
     /// The range is clamped to the text.
     pub fn new(input: &Arc<InputText>, span: Range<usize>) -> Self {
         let end = span.end.min(input.text.len());
-        Self {
-            input: Arc::clone(input),
-            span: span.start.min(end)..end,
-        }
+        Self { input: Arc::clone(input), span: span.start.min(end)..end }
     }
 
     /// The input as a whole, for problems without a position.
@@ -298,11 +287,7 @@ impl Location {
     pub(crate) fn hide(&self, secret: &str, has_secret_name: bool) {
         /// With a password for each of many hosts, searching would take long.
         const MAX_SEARCHES: usize = 100;
-        let mut searched = self
-            .input
-            .searched
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut searched = self.input.searched.lock().unwrap_or_else(PoisonError::into_inner);
         let is_new = self.can_be_quoted() && searched.insert(secret.to_owned());
         let is_visible = || secret.len() >= 6 && self.input.redacted().contains(secret);
         if !has_secret_name || is_new && (searched.len() > MAX_SEARCHES || is_visible()) {
@@ -348,19 +333,16 @@ pub struct Problem {
 
 impl Problem {
     pub fn new(kind: ProblemKind, location: Location) -> Self {
-        Self {
-            kind: Box::new(kind),
-            location,
-        }
+        Self { kind: Box::new(kind), location }
     }
 
     /// For the errors of parsers, which may quote what they read.
     pub(crate) fn without_decrypted_text(self) -> Self {
         let kind = match self.kind.is_warning() {
             _ if !self.location.is_decrypted() => return self,
-            true => ProblemKind::Ignored {
-                reason: "`ansible-vault view` shows the line".to_owned(),
-            },
+            true => {
+                ProblemKind::Ignored { reason: "`ansible-vault view` shows the line".to_owned() }
+            }
             false => ProblemKind::InVault,
         };
         Self::new(kind, self.location)
@@ -373,11 +355,7 @@ impl Problem {
 
     /// The place, the message and the help in one line.
     pub(crate) fn with_help(&self) -> String {
-        let help = self
-            .kind
-            .help()
-            .map(|help| format!("; {help}"))
-            .unwrap_or_default();
+        let help = self.kind.help().map(|help| format!("; {help}")).unwrap_or_default();
         format!("{}: {}{help}", self.location, self.kind)
     }
 
@@ -392,10 +370,8 @@ impl Problem {
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let includes_path = matches!(
-            *self.kind,
-            ProblemKind::NotFound { .. } | ProblemKind::EmptyDirectory { .. }
-        );
+        let includes_path =
+            matches!(*self.kind, ProblemKind::NotFound { .. } | ProblemKind::EmptyDirectory { .. });
         if self.location.can_be_quoted() || includes_path {
             fmt::Display::fmt(&self.kind, f)
         } else {
@@ -408,30 +384,19 @@ impl std::error::Error for Problem {}
 
 impl Diagnostic for Problem {
     fn code<'a>(&'a self) -> Option<Box<dyn fmt::Display + 'a>> {
-        Some(Box::new(format!(
-            "runbook::inventory::{}",
-            self.kind.code()
-        )))
+        Some(Box::new(format!("runbook::inventory::{}", self.kind.code())))
     }
 
     fn severity(&self) -> Option<Severity> {
-        Some(if self.kind.is_warning() {
-            Severity::Warning
-        } else {
-            Severity::Error
-        })
+        Some(if self.kind.is_warning() { Severity::Warning } else { Severity::Error })
     }
 
     fn help<'a>(&'a self) -> Option<Box<dyn fmt::Display + 'a>> {
-        self.kind
-            .help()
-            .map(|h| Box::new(h) as Box<dyn fmt::Display>)
+        self.kind.help().map(|h| Box::new(h) as Box<dyn fmt::Display>)
     }
 
     fn source_code(&self) -> Option<&dyn SourceCode> {
-        self.location
-            .can_be_quoted()
-            .then_some(&*self.location.input as &dyn SourceCode)
+        self.location.can_be_quoted().then_some(&*self.location.input as &dyn SourceCode)
     }
 
     fn labels(&self) -> Option<Box<dyn Iterator<Item = LabeledSpan> + '_>> {
@@ -451,11 +416,7 @@ pub struct Errors(Vec<Problem>);
 impl Errors {
     /// `Err` with the problems, or `Ok` if there are none.
     pub fn unless_empty<T>(problems: Vec<Problem>, ok: T) -> Result<T, Errors> {
-        if problems.is_empty() {
-            Ok(ok)
-        } else {
-            Err(Errors(without_duplicates(problems)))
-        }
+        if problems.is_empty() { Ok(ok) } else { Err(Errors(without_duplicates(problems))) }
     }
 
     /// The problems, in file order.
@@ -501,11 +462,7 @@ pub(crate) fn without_duplicates(problems: Vec<Problem>) -> Vec<Problem> {
     problems
         .into_iter()
         .filter(|p| {
-            seen.insert((
-                p.kind.to_string(),
-                p.location.file().to_owned(),
-                p.location.span.start,
-            ))
+            seen.insert((p.kind.to_string(), p.location.file().to_owned(), p.location.span.start))
         })
         .collect()
 }

@@ -39,10 +39,7 @@ pub enum RangeError {
 pub enum ProblemKind {
     // files
     #[error("there is no inventory at `{path}`")]
-    NotFound {
-        path: String,
-        suggestion: Option<String>,
-    },
+    NotFound { path: String, suggestion: Option<String> },
     #[error("cannot be read: {reason}")]
     Unreadable { reason: String },
     #[error("{0}")]
@@ -50,10 +47,7 @@ pub enum ProblemKind {
     #[error("`{path}` contains no inventory files")]
     EmptyDirectory { path: String },
     #[error("{what} are not supported")]
-    Unsupported {
-        what: &'static str,
-        instead: &'static str,
-    },
+    Unsupported { what: &'static str, instead: &'static str },
     #[error("the inventory script {reason}")]
     Script { reason: String, stderr: String },
     #[error("it needs `ansible-inventory`, which isn't installed")]
@@ -77,18 +71,12 @@ pub enum ProblemKind {
     #[error("`{text}` has no value")]
     ExtraWithoutValue { text: String },
     #[error("`{name}` isn't a variable that runbook or the inventory uses")]
-    UnknownExtra {
-        name: String,
-        suggestion: Option<String>,
-    },
+    UnknownExtra { name: String, suggestion: Option<String> },
     // INI
     #[error("Ansible does not accept this section header")]
     BadSection,
     #[error("`{tag}` is not a section type")]
-    SectionKind {
-        tag: String,
-        suggestion: Option<String>,
-    },
+    SectionKind { tag: String, suggestion: Option<String> },
     #[error("this quote is never closed")]
     UnclosedQuote,
     #[error("a backslash at the end of the line escapes nothing")]
@@ -109,15 +97,9 @@ pub enum ProblemKind {
     LongLine,
     // groups
     #[error("group `{child}` is not defined")]
-    UndefinedChild {
-        child: String,
-        suggestion: Option<String>,
-    },
+    UndefinedChild { child: String, suggestion: Option<String> },
     #[error("variables for group `{group}`, which is not defined")]
-    UndefinedVars {
-        group: String,
-        suggestion: Option<String>,
-    },
+    UndefinedVars { group: String, suggestion: Option<String> },
     #[error("group `{child}` under `{parent}` creates a cycle")]
     Cycle { parent: String, child: String },
     #[error("`ansible_group_priority` must be a whole number")]
@@ -128,26 +110,14 @@ pub enum ProblemKind {
     #[error("this is not JSON: {reason}")]
     Json { reason: String },
     #[error("{what} must be {expected}, not {found}")]
-    WrongType {
-        what: String,
-        expected: &'static str,
-        found: &'static str,
-    },
+    WrongType { what: String, expected: &'static str, found: &'static str },
     // values that runbook uses
     #[error("there is no file `{name}` with hooks")]
     HookMissing { name: String },
     #[error("`{name}` must be {expected}")]
-    Value {
-        name: String,
-        expected: String,
-        found: Option<String>,
-    },
+    Value { name: String, expected: String, found: Option<String> },
     #[error("`{name}` can't be evaluated: {reason}")]
-    Template {
-        name: String,
-        reason: String,
-        help: String,
-    },
+    Template { name: String, reason: String, help: String },
     #[error("`{name}` uses {}, which is undefined", quoted_or(.missing, "a value"))]
     Undefined {
         name: String,
@@ -157,39 +127,17 @@ pub enum ProblemKind {
         vault: Option<String>,
     },
     #[error("`{name}` needs the facts of {}, which aren't known", list(.hosts))]
-    NeedsFacts {
-        name: String,
-        hosts: BTreeSet<HostName>,
-    },
+    NeedsFacts { name: String, hosts: BTreeSet<HostName> },
     #[error("`{name}` can't be used {purpose}: {reason}")]
-    Unsafe {
-        name: String,
-        purpose: &'static str,
-        reason: &'static str,
-    },
+    Unsafe { name: String, purpose: &'static str, reason: &'static str },
     #[error("`{name}` must be set because {reason}")]
-    Missing {
-        name: &'static str,
-        reason: &'static str,
-    },
+    Missing { name: &'static str, reason: &'static str },
     #[error("`{name}` can't be `{path}`: {reason}")]
-    Path {
-        name: String,
-        path: String,
-        reason: &'static str,
-    },
+    Path { name: String, path: String, reason: &'static str },
     #[error("`{first}` and `{second}` have the same {what}")]
-    Clash {
-        first: String,
-        second: String,
-        what: String,
-    },
+    Clash { first: String, second: String, what: String },
     #[error("`{name}` differs from host to host: `{first}` and `{second}`")]
-    Differs {
-        name: &'static str,
-        first: String,
-        second: String,
-    },
+    Differs { name: &'static str, first: String, second: String },
     // warnings
     #[error("`#` starts a comment here and cuts off the value of `{name}`")]
     TruncatedValue { name: String },
@@ -198,17 +146,11 @@ pub enum ProblemKind {
     #[error("`{name}` is both a group and a host")]
     GroupNamedLikeHost { name: String },
     #[error("`{key}` has no meaning here and is ignored")]
-    IgnoredKey {
-        key: String,
-        suggestion: Option<String>,
-    },
+    IgnoredKey { key: String, suggestion: Option<String> },
     #[error("`{key}` appears twice; the last one is used")]
     DuplicateKey { key: String },
     #[error("`{name}` is not a runbook variable")]
-    UnknownVariable {
-        name: String,
-        suggestion: Option<String>,
-    },
+    UnknownVariable { name: String, suggestion: Option<String> },
     #[error(
         "the port of `{host}` is already set where the host first appears; this one is ignored"
     )]
@@ -369,10 +311,7 @@ impl ProblemKind {
             }
             Self::NotGroupName => "write one name per line, without spaces, `:` or `]`",
             Self::Range { .. } => "for example `etcd[1:3]`, `etcd[01:09:2]`, `etcd-[a:c]`",
-            Self::UndefinedChild {
-                child: group,
-                suggestion,
-            }
+            Self::UndefinedChild { child: group, suggestion }
             | Self::UndefinedVars { group, suggestion } => {
                 return did_you_mean(suggestion)
                     .or_else(|| Some(format!("add a section `[{group}]`")));
@@ -382,9 +321,7 @@ impl ProblemKind {
                     "remove `{child}` from `{parent}`, or `{parent}` from the groups below `{child}`"
                 ));
             }
-            Self::Value {
-                found: Some(found), ..
-            } => return Some(format!("it is `{found}`")),
+            Self::Value { found: Some(found), .. } => return Some(format!("it is `{found}`")),
             Self::Template { help, .. } => help,
             Self::HookMissing { .. } => {
                 "put it next to the inventory or into RUNBOOK_PATH; to continue without hooks, add `--override without-hooks --reason TEXT`"
@@ -440,9 +377,7 @@ impl ProblemKind {
                 let usage = "`runbook explain inventory-variables` lists runbook's own";
                 return did_you_mean(suggestion).or(Some(usage.into()));
             }
-            Self::Undefined {
-                vault: Some(vault), ..
-            } => {
+            Self::Undefined { vault: Some(vault), .. } => {
                 return Some(format!("it may be in a vault: {vault}"));
             }
             Self::Undefined { suggestion, .. } => {
@@ -458,8 +393,7 @@ impl ProblemKind {
 }
 
 fn quoted_or(name: &Option<String>, otherwise: &str) -> String {
-    name.as_ref()
-        .map_or(otherwise.to_owned(), |name| format!("`{name}`"))
+    name.as_ref().map_or(otherwise.to_owned(), |name| format!("`{name}`"))
 }
 
 fn list(hosts: &BTreeSet<HostName>) -> String {
@@ -474,8 +408,6 @@ fn did_you_mean(suggestion: &Option<String>) -> Option<String> {
 fn is_file_name(name: &str) -> bool {
     let extension = std::path::Path::new(name).extension();
     extension.is_some_and(|extension| {
-        ["inv", "ini", "yml", "yaml", "json"]
-            .iter()
-            .any(|known| extension == *known)
+        ["inv", "ini", "yml", "yaml", "json"].iter().any(|known| extension == *known)
     })
 }

@@ -75,15 +75,10 @@ fn masked(name: &str, value: &Value, flow: &SecretFlow) -> Value {
         {
             json!(MASK)
         }
-        Value::Array(items) => items
-            .iter()
-            .enumerate()
-            .map(|(at, item)| inner(&at.to_string(), item))
-            .collect(),
-        Value::Object(fields) => fields
-            .iter()
-            .map(|(k, v)| (k.clone(), inner(k, v)))
-            .collect(),
+        Value::Array(items) => {
+            items.iter().enumerate().map(|(at, item)| inner(&at.to_string(), item)).collect()
+        }
+        Value::Object(fields) => fields.iter().map(|(k, v)| (k.clone(), inner(k, v))).collect(),
         other => other.clone(),
     }
 }
@@ -91,48 +86,29 @@ fn masked(name: &str, value: &Value, flow: &SecretFlow) -> Value {
 /// What `ansible-inventory --list` prints, optionally limited to some hosts.
 pub fn list_json(inventory: &Inventory, limit: Option<&[HostName]>, secrets: Secrets) -> Value {
     inventory.trace_secrets(inventory.hosts());
-    let selected: IndexSet<&str> = limit
-        .unwrap_or(inventory.hosts())
-        .iter()
-        .map(HostName::as_str)
-        .collect();
+    let selected: IndexSet<&str> =
+        limit.unwrap_or(inventory.hosts()).iter().map(HostName::as_str).collect();
     let mut out = Map::new();
     let mut hostvars = Map::new();
-    for host in inventory
-        .hosts()
-        .iter()
-        .filter(|h| selected.contains(h.as_str()))
-    {
+    for host in inventory.hosts().iter().filter(|h| selected.contains(h.as_str())) {
         let vars: Map<String, Value> = inventory
             .vars(host)
             .into_iter()
             .filter(|(name, _)| !INTERNAL.contains(name))
             .map(|(name, var)| {
-                (
-                    name.to_owned(),
-                    secrets.render(name, var, &inventory.secret_flow()),
-                )
+                (name.to_owned(), secrets.render(name, var, &inventory.secret_flow()))
             })
             .collect();
         if !vars.is_empty() {
             hostvars.insert(host.to_string(), Value::Object(vars));
         }
     }
-    out.insert(
-        "_meta".into(),
-        json!({ "hostvars": hostvars, "profile": "inventory_legacy" }),
-    );
+    out.insert("_meta".into(), json!({ "hostvars": hostvars, "profile": "inventory_legacy" }));
     for (name, group) in inventory.groups.iter() {
         let mut body = Map::new();
-        let hosts: Vec<&String> = group
-            .hosts
-            .iter()
-            .filter(|h| name != "all" && selected.contains(h.as_str()))
-            .collect();
-        for (key, members) in [
-            ("children", group.children.iter().collect()),
-            ("hosts", hosts),
-        ] {
+        let hosts: Vec<&String> =
+            group.hosts.iter().filter(|h| name != "all" && selected.contains(h.as_str())).collect();
+        for (key, members) in [("children", group.children.iter().collect()), ("hosts", hosts)] {
             if !members.is_empty() {
                 body.insert(key.into(), json!(members));
             }
@@ -214,10 +190,7 @@ pub fn vars(inventory: &Inventory, host: &HostName, secrets: Secrets) -> Vec<Var
             name: name.to_owned(),
             value: secrets.render(name, shown, &inventory.secret_flow()),
             origin: var.origin.to_string(),
-            problem: evaluated
-                .as_ref()
-                .err()
-                .map(|problem| problem.kind.to_string()),
+            problem: evaluated.as_ref().err().map(|problem| problem.kind.to_string()),
         }
     };
     vars.into_iter().map(line).collect()

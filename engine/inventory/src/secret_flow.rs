@@ -36,10 +36,7 @@ impl std::fmt::Debug for SecretFlow {
 
 impl SecretFlow {
     pub fn new(parameters: BTreeSet<String>) -> Self {
-        Self {
-            parameters,
-            ..Self::default()
-        }
+        Self { parameters, ..Self::default() }
     }
 
     /// With new facts, a template may choose other values.
@@ -67,16 +64,7 @@ fn is_shown(name: &str) -> bool {
 /// Unlike `db_password`, the names `password_length` and `etcd_cluster_token` hold no secret.
 fn names_a_secret(name: &str) -> bool {
     let name = last_key(name).to_ascii_lowercase();
-    let endings = [
-        "pass",
-        "password",
-        "passwd",
-        "passphrase",
-        "secret",
-        "token",
-        "key",
-        "content",
-    ];
+    let endings = ["pass", "password", "passwd", "passphrase", "secret", "token", "key", "content"];
     is_secret_name(&name)
         && endings.iter().any(|end| name.ends_with(end))
         && !name.ends_with("cluster_token")
@@ -109,19 +97,14 @@ pub fn item_name(owner: &str, key: &str) -> String {
     use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
     let name = format!("{owner}.{}", crate::value::plain_key(key));
     match name.len() > 500 {
-        true => format!(
-            "{:x}",
-            BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
-        ),
+        true => format!("{:x}", BuildHasherDefault::<DefaultHasher>::default().hash_one(name)),
         false => name,
     }
 }
 
 impl Inventory {
     pub(crate) fn secret_flow(&self) -> MutexGuard<'_, SecretFlow> {
-        self.secret_flow
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.secret_flow.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Finds out what the passwords and keys of these hosts are made from.
@@ -175,18 +158,12 @@ impl Inventory {
                 let variable = place.name.split('.').next().unwrap_or_default();
                 let layers = self.layers(host).into_iter();
                 for other in layers.filter_map(|layer| self.open(layer).ok()?.get(variable)) {
-                    other
-                        .origin
-                        .location
-                        .hide(text, is_secret_name(last_key(&place.name)));
+                    other.origin.location.hide(text, is_secret_name(last_key(&place.name)));
                 }
-                place
-                    .location
-                    .hide(text, is_secret_name(last_key(&place.name)));
+                place.location.hide(text, is_secret_name(last_key(&place.name)));
             }
         }
-        flow.texts
-            .extend(result.filter(|text| text.len() >= DISTINCTIVE_BYTES));
+        flow.texts.extend(result.filter(|text| text.len() >= DISTINCTIVE_BYTES));
     }
 
     /// How well a value without templates has to be hidden. Its hosts must have been traced.
@@ -203,9 +180,7 @@ impl Inventory {
     /// Whether any part of a value is a secret: by its use, its name or its form.
     pub(crate) fn has_secret(&self, name: &str, value: &Json) -> bool {
         let mut found = self.secrecy_by_use(name, value) != Secrecy::Public;
-        walk(name, value, &mut |name, part| {
-            found |= looks_secret(name, part)
-        });
+        walk(name, value, &mut |name, part| found |= looks_secret(name, part));
         found
     }
 }

@@ -21,10 +21,7 @@ pub struct StdFiles {
 
 impl Default for StdFiles {
     fn default() -> Self {
-        Self {
-            script_limit: Duration::from_secs(120),
-            size_limit: limited::INVENTORY,
-        }
+        Self { script_limit: Duration::from_secs(120), size_limit: limited::INVENTORY }
     }
 }
 
@@ -153,11 +150,7 @@ impl StdFiles {
         }
         let status = self.wait(&mut child, deadline)?;
         let [stdout, stderr] = outputs;
-        Ok(ScriptOutput {
-            status,
-            stdout,
-            stderr,
-        })
+        Ok(ScriptOutput { status, stdout, stderr })
     }
 
     fn read_to_limit(&self, from: impl Read) -> Result<Vec<u8>, FileError> {
@@ -182,10 +175,7 @@ impl StdFiles {
     }
 
     fn timed_out(&self) -> FileError {
-        FileError(format!(
-            "timed out after {} s",
-            self.script_limit.as_secs_f32()
-        ))
+        FileError(format!("timed out after {} s", self.script_limit.as_secs_f32()))
     }
 }
 
@@ -194,10 +184,7 @@ fn empty_password() -> FileError {
 }
 
 fn piped(command: &mut Command) -> &mut Command {
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped())
 }
 
 fn boxed(pipe: impl Read + Send + 'static) -> Box<dyn Read + Send> {

@@ -5,11 +5,8 @@
 pub fn printable(text: &str) -> String {
     const MAX_CHARS: usize = 80;
     let text = runbook_text::url::mask_passwords(text);
-    let mut out: String = text
-        .chars()
-        .take(MAX_CHARS)
-        .map(|c| if c.is_control() { '\u{FFFD}' } else { c })
-        .collect();
+    let mut out: String =
+        text.chars().take(MAX_CHARS).map(|c| if c.is_control() { '\u{FFFD}' } else { c }).collect();
     if text.chars().nth(MAX_CHARS).is_some() {
         out.push('…');
     }

@@ -15,8 +15,7 @@ pub const UNSAFE_KEY: &str = "__ansible_unsafe";
 const TYPED_KEY: &str = "__typed_key:";
 
 pub fn mark_key(key: &Value) -> String {
-    key.as_str()
-        .map_or_else(|| format!("{TYPED_KEY}{key}"), str::to_owned)
+    key.as_str().map_or_else(|| format!("{TYPED_KEY}{key}"), str::to_owned)
 }
 
 pub fn plain_key(key: &str) -> &str {
@@ -24,9 +23,7 @@ pub fn plain_key(key: &str) -> &str {
 }
 
 pub fn typed_key(key: &str) -> Value {
-    let typed = key
-        .strip_prefix(TYPED_KEY)
-        .and_then(|text| serde_json::from_str(text).ok());
+    let typed = key.strip_prefix(TYPED_KEY).and_then(|text| serde_json::from_str(text).ok());
     typed.unwrap_or_else(|| key.into())
 }
 
@@ -87,10 +84,7 @@ pub struct VarValue {
 
 impl From<Value> for VarValue {
     fn from(typed: Value) -> Self {
-        Self {
-            typed,
-            written: None,
-        }
+        Self { typed, written: None }
     }
 }
 
@@ -134,11 +128,7 @@ impl Var {
             unevaluated: needs_evaluation(&value.typed).then(|| value.typed.clone()),
             value: without_marks(value.typed),
             written: value.written.map(without_marks),
-            secrecy: if is_decrypted {
-                Secrecy::Vault
-            } else {
-                Secrecy::Public
-            },
+            secrecy: if is_decrypted { Secrecy::Vault } else { Secrecy::Public },
             origin,
         }
     }
@@ -197,11 +187,7 @@ pub fn is_template(text: &str) -> bool {
 
 /// The text of a value that is marked with this key.
 pub fn marked<'a>(value: &'a Value, key: &str) -> Option<&'a str> {
-    value
-        .as_object()
-        .filter(|o| o.len() == 1)?
-        .get(key)?
-        .as_str()
+    value.as_object().filter(|o| o.len() == 1)?.get(key)?.as_str()
 }
 
 /// Marks all texts in a value that look like templates.
@@ -223,9 +209,7 @@ pub fn without_marks(value: Value) -> Value {
         Value::Array(items) => items.into_iter().map(without_marks).collect(),
         Value::Object(fields) => {
             let fields = fields.into_iter();
-            fields
-                .map(|(k, v)| (plain_key(&k).to_owned(), without_marks(v)))
-                .collect()
+            fields.map(|(k, v)| (plain_key(&k).to_owned(), without_marks(v))).collect()
         }
         other => other,
     }
@@ -237,9 +221,7 @@ fn needs_evaluation(value: &Value) -> bool {
         _ if marked(value, UNSAFE_KEY).is_some() => false,
         Value::Array(items) => items.iter().any(needs_evaluation),
         Value::Object(fields) => {
-            fields
-                .keys()
-                .any(|key| key == VAULT_KEY || key.starts_with(TYPED_KEY))
+            fields.keys().any(|key| key == VAULT_KEY || key.starts_with(TYPED_KEY))
                 || fields.values().any(needs_evaluation)
         }
         _ => false,
@@ -249,23 +231,14 @@ fn needs_evaluation(value: &Value) -> bool {
 /// Whether a variable of this name usually holds a secret.
 pub fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    let words = [
-        "password",
-        "passwd",
-        "passphrase",
-        "secret",
-        "token",
-        "private_key_content",
-    ];
+    let words = ["password", "passwd", "passphrase", "secret", "token", "private_key_content"];
     let is_about_secret = ["_file", "_path", "_dir", "ask_pass", "ask_vault_pass"];
     // This one is a switch.
     if name == "backup_secrets" {
         return false;
     }
     let is_secret = words.iter().any(|w| name.contains(w))
-        || ["_pass", "_private_key"]
-            .iter()
-            .any(|end| name.ends_with(end))
+        || ["_pass", "_private_key"].iter().any(|end| name.ends_with(end))
         || name == "pass";
     is_secret && !is_about_secret.iter().any(|end| name.ends_with(end))
 }
@@ -281,7 +254,5 @@ pub fn has_url_password(value: &Value) -> bool {
 }
 
 pub fn is_private_key(text: &str) -> bool {
-    ["PRIVATE KEY-----", "AGE-SECRET-KEY-"]
-        .iter()
-        .any(|start| text.contains(start))
+    ["PRIVATE KEY-----", "AGE-SECRET-KEY-"].iter().any(|start| text.contains(start))
 }

@@ -35,21 +35,12 @@ pub struct TextVar<'a> {
 
 impl<'a> VarReader<'a> {
     pub fn new(inventory: &'a Inventory, host: &'a HostName) -> Self {
-        Self {
-            inventory,
-            host,
-            problems: Vec::new(),
-            set_aside: &[],
-            is_for_member: false,
-        }
+        Self { inventory, host, problems: Vec::new(), set_aside: &[], is_for_member: false }
     }
 
     /// For the variables of a member. What they don't say is found on its host.
     pub fn for_member(inventory: &'a Inventory, host: &'a HostName) -> Self {
-        Self {
-            is_for_member: true,
-            ..Self::new(inventory, host)
-        }
+        Self { is_for_member: true, ..Self::new(inventory, host) }
     }
 
     /// The first of several names that is set for the host, or else in Ansible's settings. Empty and
@@ -79,9 +70,8 @@ impl<'a> VarReader<'a> {
             }
         }
         let defaults = &self.inventory.context.config.defaults;
-        let mut defaults = names
-            .iter()
-            .filter_map(|name| Some((*name, defaults.get(*name)?.clone())));
+        let mut defaults =
+            names.iter().filter_map(|name| Some((*name, defaults.get(*name)?.clone())));
         defaults.find(|(_, var)| !is_cleared && !is_empty(var))
     }
 
@@ -97,8 +87,7 @@ impl<'a> VarReader<'a> {
 
     /// Where the first of several names that is set was written; `default` if none is.
     pub fn location_of(&mut self, names: &[&'a str], default: &Location) -> Location {
-        self.find(names)
-            .map_or_else(|| default.clone(), |(_, var)| var.origin.location)
+        self.find(names).map_or_else(|| default.clone(), |(_, var)| var.origin.location)
     }
 
     pub fn report(&mut self, kind: ProblemKind, location: &Location) {
@@ -106,10 +95,7 @@ impl<'a> VarReader<'a> {
     }
 
     fn report_invalid(&mut self, name: &str, expected: impl Into<String>, var: &Var) {
-        let text = var
-            .value
-            .as_str()
-            .map_or_else(|| var.value.to_string(), str::to_owned);
+        let text = var.value.as_str().map_or_else(|| var.value.to_string(), str::to_owned);
         let kind = ProblemKind::Value {
             name: name.to_owned(),
             expected: expected.into(),
@@ -190,8 +176,7 @@ impl<'a> VarReader<'a> {
 
     /// A port from 1 to 65535.
     pub fn port(&mut self, names: &[&'a str]) -> Option<u16> {
-        self.number(names, 1, 65535)
-            .and_then(|n| u16::try_from(n).ok())
+        self.number(names, 1, 65535).and_then(|n| u16::try_from(n).ok())
     }
 
     /// A boolean, in any of Ansible's spellings.
@@ -235,11 +220,7 @@ impl<'a> VarReader<'a> {
         let Some(reason) = invalid_word(&text, is_allowed) else {
             return Some(text);
         };
-        let kind = ProblemKind::Unsafe {
-            name: name.to_owned(),
-            purpose,
-            reason,
-        };
+        let kind = ProblemKind::Unsafe { name: name.to_owned(), purpose, reason };
         self.report(kind, &var.origin.location);
         None
     }

@@ -111,15 +111,9 @@ impl VaultId {
         // Ansible tells a script which password it wants only if the script has such a name.
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
         let arguments = ["--vault-id", self.label.as_str()];
-        let arguments = if stem.ends_with("-client") {
-            &arguments[..]
-        } else {
-            &[]
-        };
+        let arguments = if stem.ends_with("-client") { &arguments[..] } else { &[] };
         let password = StdFiles::default().read_vault_password(path, arguments);
-        password
-            .map(SecretSlice::from)
-            .map_err(|error| format!("{}: {error}", self.describe()))
+        password.map(SecretSlice::from).map_err(|error| format!("{}: {error}", self.describe()))
     }
 }
 
@@ -132,9 +126,7 @@ pub struct Vaults {
 
 impl Vaults {
     pub(crate) fn has_opened_any(&self) -> bool {
-        self.ids
-            .iter()
-            .any(|id| id.has_opened.load(Ordering::Relaxed))
+        self.ids.iter().any(|id| id.has_opened.load(Ordering::Relaxed))
     }
 
     /// Tries the password with the vault's ID first, then the others.
@@ -186,9 +178,7 @@ impl<'a> Vault<'a> {
             ["1.1" | "1.2", "AES256"] => DEFAULT_ID,
             ["1.1" | "1.2", "AES256", label] => label,
             _ => {
-                return Err(VaultError::Damaged(
-                    "its format isn't 1.1 or 1.2 with AES256",
-                ));
+                return Err(VaultError::Damaged("its format isn't 1.1 or 1.2 with AES256"));
             }
         };
         let damaged = || VaultError::Damaged("it was cut off or edited");
@@ -200,25 +190,14 @@ impl<'a> Vault<'a> {
         if encrypted.is_empty() || encrypted.len() % 16 != 0 {
             return Err(damaged());
         }
-        Ok(Self {
-            label,
-            salt,
-            mac,
-            encrypted,
-        })
+        Ok(Self { label, salt, mac, encrypted })
     }
 
     /// None if the password is wrong.
     fn decrypt(&self, password: &[u8]) -> Option<Vec<u8>> {
         let mut keys = [0; 80];
         let rounds = ROUNDS.try_into().ok()?;
-        pbkdf2::derive(
-            pbkdf2::PBKDF2_HMAC_SHA256,
-            rounds,
-            &self.salt,
-            password,
-            &mut keys,
-        );
+        pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, rounds, &self.salt, password, &mut keys);
         let key = hmac::Key::new(hmac::HMAC_SHA256, &keys[32..64]);
         hmac::verify(&key, &self.encrypted, &self.mac).ok()?;
         let mut plain = self.encrypted.clone();

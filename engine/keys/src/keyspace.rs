@@ -14,10 +14,7 @@ pub struct Selection {
 impl Selection {
     /// The key of an object has its namespace as one of its parts. So most values needn't be read.
     fn may_contain(&self, key: &[u8]) -> bool {
-        let is_part = |name: &String| {
-            key.split(|b| *b == b'/')
-                .any(|part| part == name.as_bytes())
-        };
+        let is_part = |name: &String| key.split(|b| *b == b'/').any(|part| part == name.as_bytes());
         key.starts_with(&self.prefix) && self.namespace.as_ref().is_none_or(is_part)
     }
 }
@@ -35,9 +32,7 @@ impl<'a> Keyspace<'a> {
         self,
         selection: &'a Selection,
     ) -> impl Iterator<Item = Result<KeySummary, ReadError>> + 'a {
-        let keys = self
-            .history
-            .keys(self.revision, |key| selection.may_contain(key));
+        let keys = self.history.keys(self.revision, |key| selection.may_contain(key));
         let select = move |summary: Result<KeySummary, ReadError>| {
             let summary = summary?;
             let is_selected =
@@ -53,8 +48,7 @@ impl<'a> Keyspace<'a> {
         selection: &'a Selection,
     ) -> impl Iterator<Item = Result<(Box<[u8]>, KeyVersion), ReadError>> + 'a {
         let live = |summary: KeySummary| summary.live().copied().map(|put| (summary.key, put));
-        self.keys(selection)
-            .filter_map(move |summary| summary.map(live).transpose())
+        self.keys(selection).filter_map(move |summary| summary.map(live).transpose())
     }
 
     /// One key; none if the snapshot has no trace of it up to the revision.
@@ -62,17 +56,11 @@ impl<'a> Keyspace<'a> {
     /// # Errors
     /// If the file can't be read.
     pub fn key(self, wanted: &[u8]) -> Result<Option<KeySummary>, ReadError> {
-        self.history
-            .keys(self.revision, |key| key == wanted)
-            .next()
-            .transpose()
+        self.history.keys(self.revision, |key| key == wanted).next().transpose()
     }
 
     pub(crate) fn namespace(self, summary: &KeySummary) -> Result<Option<String>, ReadError> {
-        let value = summary
-            .last_put
-            .map(|put| self.history.value(&put))
-            .transpose()?;
+        let value = summary.last_put.map(|put| self.history.value(&put)).transpose()?;
         Ok(value.and_then(|value| self.decoder.namespace(&summary.key, &value)))
     }
 }

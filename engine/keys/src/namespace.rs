@@ -53,9 +53,7 @@ impl Keyspace<'_> {
             if event.key.ends_with(&end)
                 && (event.put.is_none() || is_object(event.key, event.value))
             {
-                let object = event
-                    .put
-                    .map(|_| self.decoder.decode(event.key, event.value));
+                let object = event.put.map(|_| self.decoder.decode(event.key, event.value));
                 events.push((event.revision, object));
             }
         })?;
@@ -87,10 +85,7 @@ impl Keyspace<'_> {
         undoes_teardown: bool,
     ) -> Result<FoundNamespace, NamespaceError> {
         self.check_alive(namespace)?;
-        let selection = Selection {
-            namespace: Some(namespace.to_owned()),
-            ..Selection::default()
-        };
+        let selection = Selection { namespace: Some(namespace.to_owned()), ..Selection::default() };
         let mut found = FoundNamespace::default();
         for live in self.live_keys(&selection) {
             let (key, version) = live?;
@@ -184,8 +179,5 @@ fn key_end(namespace: &str) -> Vec<u8> {
 /// Whether the key is of an object outside of namespaces that those inside depend on.
 fn is_shared(key: &[u8]) -> bool {
     let resource = key.rsplit(|byte| *byte == b'/').nth(1);
-    matches!(
-        resource,
-        Some(b"persistentvolumes" | b"customresourcedefinitions")
-    )
+    matches!(resource, Some(b"persistentvolumes" | b"customresourcedefinitions"))
 }

@@ -46,9 +46,7 @@ impl Keyspace<'_> {
             }
         })?;
         let found = events.into_iter();
-        found
-            .filter_map(|(key, events)| self.last_version(key, &events).transpose())
-            .collect()
+        found.filter_map(|(key, events)| self.last_version(key, &events).transpose()).collect()
     }
 
     fn last_version(
@@ -62,12 +60,7 @@ impl Keyspace<'_> {
                 let object = self.object(&key, put)?;
                 if !object.as_ref().is_ok_and(Object::is_being_removed) {
                     let created_at = put.create_revision;
-                    return Ok(Some(LastVersion {
-                        key,
-                        object,
-                        created_at,
-                        removed_at,
-                    }));
+                    return Ok(Some(LastVersion { key, object, created_at, removed_at }));
                 }
             }
             removed_at = Some(*revision);
@@ -78,9 +71,7 @@ impl Keyspace<'_> {
 
 /// The revision that last created an object of this sort.
 fn last_creation(versions: &[LastVersion], counts: impl Fn(&Object) -> bool) -> i64 {
-    let found = versions
-        .iter()
-        .filter(|v| v.object.as_ref().is_ok_and(&counts));
+    let found = versions.iter().filter(|v| v.object.as_ref().is_ok_and(&counts));
     found.map(|version| version.created_at).max().unwrap_or(0)
 }
 
@@ -97,31 +88,18 @@ impl FoundNamespace {
         versions.retain(|version| version.removed_at.is_none_or(|at| at > born));
         let all: Neighbors = versions.iter().flat_map(|v| &v.object).collect();
         let start = last_creation(&versions, |o| !o.has_owner() && o.gets_manifest(&all));
-        let alive = self
-            .content
-            .objects
-            .iter()
-            .filter(|o| !o.is_being_deleted());
+        let alive = self.content.objects.iter().filter(|o| !o.is_being_deleted());
         let alive: BTreeSet<_> = alive.map(|object| object.uid().to_owned()).collect();
         let mut restored = Vec::new();
-        for LastVersion {
-            key,
-            object,
-            removed_at,
-            ..
-        } in versions
-        {
+        for LastVersion { key, object, removed_at, .. } in versions {
             let Some(at) = removed_at else { continue };
-            let deleted = |title| DeletedObject {
-                revision: at - 1,
-                title,
-            };
+            let deleted = |title| DeletedObject { revision: at - 1, title };
             let is_wanted = undoes_teardown && at > start;
             match object {
                 Err(error) if is_wanted => self.unreadable.push((key, error)),
-                Err(_) => self
-                    .deleted_earlier
-                    .push(deleted(String::from_utf8_lossy(&key).into_owned())),
+                Err(_) => {
+                    self.deleted_earlier.push(deleted(String::from_utf8_lossy(&key).into_owned()))
+                }
                 Ok(object) if !object.gets_manifest(&all) => {}
                 // A controller that still exists decides for itself which objects it needs.
                 Ok(object) if is_wanted && !object.controllers().any(|uid| alive.contains(uid)) => {

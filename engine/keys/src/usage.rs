@@ -39,9 +39,7 @@ pub struct Usage {
 
 impl Usage {
     fn add(&mut self, summary: &KeySummary, oldest_revision: i64) {
-        let live = summary
-            .live()
-            .map(|put| summary.key.len() as u64 + u64::from(put.size));
+        let live = summary.live().map(|put| summary.key.len() as u64 + u64::from(put.size));
         self.keys += u64::from(live.is_some());
         self.live_bytes += live.unwrap_or(0);
         self.history_bytes += summary.bytes - live.unwrap_or(0);
@@ -84,9 +82,7 @@ pub fn largest(
         };
         // Keys come in order, so a prefix is complete at the first key that lacks it.
         while grouping != Grouping::Namespace
-            && open
-                .last_key_value()
-                .is_some_and(|(last, _)| !summary.key.starts_with(last))
+            && open.last_key_value().is_some_and(|(last, _)| !summary.key.starts_with(last))
         {
             closed.extend(open.pop_last().map(named));
         }
@@ -116,19 +112,12 @@ mod tests {
     fn groups_by_the_next_part() {
         for (key, prefix, group) in [
             ("/registry/pods/shop/web", "", "/registry/pods/"),
-            (
-                "/registry/pods/shop/web",
-                "/registry/pods/",
-                "/registry/pods/shop/",
-            ),
+            ("/registry/pods/shop/web", "/registry/pods/", "/registry/pods/shop/"),
             ("/app/config", "", "/app/"),
             ("/app/config", "/app/", "/app/config"),
             ("lock", "", "lock"),
         ] {
-            assert_eq!(
-                super::group_of(key.as_bytes(), prefix.as_bytes()),
-                group.as_bytes()
-            );
+            assert_eq!(super::group_of(key.as_bytes(), prefix.as_bytes()), group.as_bytes());
         }
     }
 }

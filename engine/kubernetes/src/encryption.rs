@@ -19,11 +19,8 @@ use crate::stored::{DecodeError, is_plain_object};
 pub(crate) const ENCRYPTED: &[u8] = b"k8s:enc:";
 
 /// The providers whose keys are in the configuration, and the sizes of those keys in bytes.
-const PROVIDERS: [(&str, &[usize]); 3] = [
-    ("aescbc", &[16, 24, 32]),
-    ("aesgcm", &[16, 24, 32]),
-    ("secretbox", &[32]),
-];
+const PROVIDERS: [(&str, &[usize]); 3] =
+    [("aescbc", &[16, 24, 32]), ("aesgcm", &[16, 24, 32]), ("secretbox", &[32])];
 
 #[derive(Debug)]
 pub struct EncryptionConfig {
@@ -42,11 +39,7 @@ pub enum InvalidConfig {
     #[error("it isn't an EncryptionConfiguration with a list `resources`")]
     OtherDocument,
     #[error("the secret of the {provider} key `{name}` isn't base64 of {sizes} bytes")]
-    Secret {
-        provider: &'static str,
-        name: String,
-        sizes: String,
-    },
+    Secret { provider: &'static str, name: String, sizes: String },
 }
 
 impl EncryptionConfig {
@@ -91,9 +84,7 @@ pub(crate) fn decrypt(
         return Err(DecodeError::Encrypted { provider, name });
     };
     let named = config.keys.iter();
-    let named: Vec<_> = named
-        .filter(|key| key.provider == provider && key.name == name)
-        .collect();
+    let named: Vec<_> = named.filter(|key| key.provider == provider && key.name == name).collect();
     if named.is_empty() {
         return Err(DecodeError::MissingKey { provider, name });
     }
@@ -113,17 +104,9 @@ impl EncryptionKey {
         let secret = secret.and_then(|text| BASE64_STANDARD.decode(text).ok());
         let Some(secret) = secret.filter(|secret| sizes.contains(&secret.len())) else {
             let sizes: Vec<_> = sizes.iter().map(ToString::to_string).collect();
-            return Err(InvalidConfig::Secret {
-                provider,
-                name,
-                sizes: sizes.join(" or "),
-            });
+            return Err(InvalidConfig::Secret { provider, name, sizes: sizes.join(" or ") });
         };
-        Ok(Self {
-            provider,
-            name,
-            secret: secret.into(),
-        })
+        Ok(Self { provider, name, secret: secret.into() })
     }
 
     fn open(&self, etcd_key: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {

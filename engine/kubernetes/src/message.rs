@@ -118,10 +118,7 @@ fn is_omitted(field: &Field, value: &Value) -> bool {
         Value::Array(items) => items.is_empty(),
         Value::Object(fields) => fields.is_empty(),
     };
-    let is_scalar = matches!(
-        field.ty,
-        Type::String | Type::Int | Type::Bool | Type::Bytes
-    );
+    let is_scalar = matches!(field.ty, Type::String | Type::Int | Type::Bool | Type::Bytes);
     field.shape == Shape::Value && is_zero && (field.omits_zero || field.omits_empty && is_scalar)
 }
 
@@ -152,11 +149,7 @@ fn duration(nanoseconds: i64) -> String {
         _ if minutes < 60 => format!("{minutes}m{seconds}s"),
         _ => format!("{}h{}m{seconds}s", minutes / 60, minutes % 60),
     };
-    if nanoseconds < 0 {
-        format!("-{text}")
-    } else {
-        text
-    }
+    if nanoseconds < 0 { format!("-{text}") } else { text }
 }
 
 #[cfg(test)]
@@ -172,9 +165,7 @@ mod tests {
         let is_read = |depth: u8| {
             let nested = (0..depth).rev().flat_map(|inside| [tag, 2 * inside]);
             let bytes: Vec<_> = nested.collect();
-            MessageReader::default()
-                .read(name, Raw::Bytes(&bytes))
-                .is_ok()
+            MessageReader::default().read(name, Raw::Bytes(&bytes)).is_ok()
         };
         assert_eq!([1, 32, 33].map(is_read), [true, true, false]);
     }

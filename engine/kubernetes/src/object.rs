@@ -21,10 +21,7 @@ pub struct Object {
 
 impl Object {
     pub(crate) fn new(json: Map<String, Value>, unknown_fields: Vec<String>) -> Self {
-        Self {
-            json: json.into(),
-            unknown_fields,
-        }
+        Self { json: json.into(), unknown_fields }
     }
 
     /// With sorted names, as `kubectl` prints it.
@@ -69,11 +66,8 @@ impl Object {
         // Other tools keep their copies of the manifest in annotations, too.
         if let Some(Value::Object(annotations)) = self.json.pointer_mut("/metadata/annotations") {
             for (name, value) in annotations {
-                let is_copy = |text: &str| {
-                    ["\"data\"", "\"stringData\""]
-                        .iter()
-                        .any(|n| text.contains(n))
-                };
+                let is_copy =
+                    |text: &str| ["\"data\"", "\"stringData\""].iter().any(|n| text.contains(n));
                 if name == LAST_APPLIED || value.as_str().is_some_and(is_copy) {
                     *value = HIDDEN.into();
                 }

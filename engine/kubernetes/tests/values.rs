@@ -20,33 +20,17 @@ fn stored(api_version: &str, kind: &str, object: &[u8]) -> Vec<u8> {
 fn names_unknown_kinds_and_fields() {
     let decoder = Decoder::default();
     let metadata = field(1, &[field(1, b"a"), field(3, b"shop")].concat());
-    let later = stored(
-        "v1",
-        "ConfigMap",
-        &[metadata.clone(), field(15, b"new")].concat(),
-    );
+    let later = stored("v1", "ConfigMap", &[metadata.clone(), field(15, b"new")].concat());
     let object = decoder.decode(b"/k", &later).unwrap();
     assert_eq!(object.unknown_fields, ["field 15 of ConfigMap"]);
-    assert_eq!(
-        object.into_json()["metadata"],
-        json!({"name": "a", "namespace": "shop"})
-    );
+    assert_eq!(object.into_json()["metadata"], json!({"name": "a", "namespace": "shop"}));
 
     let route = stored("route.openshift.io/v1", "Route", &metadata);
     let error = decoder.decode(b"/k", &route).unwrap_err().to_string();
-    assert!(
-        error.ends_with("the kind Route of route.openshift.io/v1"),
-        "{error}"
-    );
+    assert!(error.ends_with("the kind Route of route.openshift.io/v1"), "{error}");
     assert_eq!(decoder.namespace(b"/k", &route).unwrap(), "shop");
-    assert_eq!(
-        decoder.decode(b"/k", &later[..later.len() - 1]),
-        Err(DecodeError::Malformed)
-    );
-    assert_eq!(
-        decoder.decode(b"/k", b"\xd9\xd9\xf7\xa1"),
-        Err(DecodeError::Cbor)
-    );
+    assert_eq!(decoder.decode(b"/k", &later[..later.len() - 1]), Err(DecodeError::Malformed));
+    assert_eq!(decoder.decode(b"/k", b"\xd9\xd9\xf7\xa1"), Err(DecodeError::Cbor));
 }
 
 #[test]
@@ -59,15 +43,10 @@ fn only_what_an_api_server_wrote_is_an_object() {
 }
 
 fn json_value() -> impl Strategy<Value = Value> {
-    let tricky = prop_oneof![
-        "[ \n\t:#'\"|a0e._~-]{0,6}",
-        "(?i)(y|no|on|null|0x1f|1e3)",
-        "(?s).{0,4}"
-    ];
-    let leaf = prop_oneof![
-        tricky.clone().prop_map(Value::from),
-        any::<i32>().prop_map(Value::from)
-    ];
+    let tricky =
+        prop_oneof!["[ \n\t:#'\"|a0e._~-]{0,6}", "(?i)(y|no|on|null|0x1f|1e3)", "(?s).{0,4}"];
+    let leaf =
+        prop_oneof![tricky.clone().prop_map(Value::from), any::<i32>().prop_map(Value::from)];
     leaf.prop_recursive(3, 20, 3, move |inner| {
         let fields = prop::collection::btree_map(tricky.clone(), inner.clone(), 0..3);
         prop_oneof![

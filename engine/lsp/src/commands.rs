@@ -47,9 +47,7 @@ fn runbook_head(document: &Document) -> Option<Range<usize>> {
 
 fn available(workspace: &Workspace, document: &Document) -> impl Iterator<Item = Value> {
     let can_plan = !workspace.settings.inventories.is_empty();
-    let commands = COMMANDS
-        .into_iter()
-        .filter(move |name| can_plan || *name != PLAN);
+    let commands = COMMANDS.into_iter().filter(move |name| can_plan || *name != PLAN);
     commands.map(|name| json!({"title": name.replace('.', " "), "command": name, "arguments": [document.uri]}))
 }
 
@@ -68,9 +66,7 @@ impl Job {
         can_open_files: bool,
     ) -> Result<Self, String> {
         static NEXT_NUMBER: AtomicI32 = AtomicI32::new(1);
-        let subcommand = name
-            .strip_prefix(PREFIX)
-            .filter(|_| COMMANDS.contains(&name));
+        let subcommand = name.strip_prefix(PREFIX).filter(|_| COMMANDS.contains(&name));
         let subcommand = subcommand.ok_or_else(|| format!("there is no command `{name}`"))?;
         let sources = &workspace.analysis(document).sources;
         for open in workspace.documents.values() {
@@ -87,19 +83,13 @@ impl Job {
         command.arg(subcommand).env("NO_COLOR", "1");
         if name == PLAN {
             let inventories = workspace.settings.inventories.iter();
-            command
-                .arg("--diff")
-                .args(inventories.flat_map(|inventory| ["-i", inventory]));
+            command.arg("--diff").args(inventories.flat_map(|inventory| ["-i", inventory]));
         }
         command.arg("--").arg(document.path());
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
         let file =
             can_open_files.then(|| workspace.scratch_file(&format!("{subcommand}-{number}.txt")));
-        Ok(Self {
-            number,
-            command,
-            file: file.flatten(),
-        })
+        Ok(Self { number, command, file: file.flatten() })
     }
 
     /// Waits for the command, and returns the message that shows its output.
@@ -111,13 +101,9 @@ impl Job {
                 if output.status.success() { INFO } else { ERROR },
                 String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
             ),
-            Err(error) => (
-                ERROR,
-                format!(
-                    "cannot start {}: {error}",
-                    self.command.get_program().display()
-                ),
-            ),
+            Err(error) => {
+                (ERROR, format!("cannot start {}: {error}", self.command.get_program().display()))
+            }
         };
         match self.file.filter(|file| std::fs::write(file, &text).is_ok()) {
             Some(file) => {

@@ -25,10 +25,7 @@ const KEYWORD: u8 = 14;
 const FILE: u8 = 17;
 
 pub fn complete(workspace: &Workspace, document: &Document, offset: usize) -> Option<Vec<Value>> {
-    let before = document
-        .text
-        .slice(0..offset)
-        .trim_end_matches(is_word_char);
+    let before = document.text.slice(0..offset).trim_end_matches(is_word_char);
     // What would a word be part of, if one was typed here?
     let typed = format!("{before}x");
     let syntax = Syntax::new(&typed);
@@ -53,11 +50,9 @@ pub fn complete(workspace: &Workspace, document: &Document, offset: usize) -> Op
     completion.after(without_then(&words), statement.place);
     // Helix filters only by what follows the last dash.
     if let Some((start, _)) = document.text.slice(before.len()..offset).rsplit_once('-') {
-        completion.items.retain(|item| {
-            item["label"]
-                .as_str()
-                .is_some_and(|label| label.starts_with(start))
-        });
+        completion
+            .items
+            .retain(|item| item["label"].as_str().is_some_and(|label| label.starts_with(start)));
     }
     Some(completion.items)
 }
@@ -87,10 +82,7 @@ impl Completion<'_> {
                     self.add(entry.name, TYPE, entry.example, entry.doc);
                 }
             }
-            [
-                "runbook" | "procedure" | "import" | "about" | "test" | "edition" | "param",
-                ..,
-            ]
+            ["runbook" | "procedure" | "import" | "about" | "test" | "edition" | "param", ..]
             | ["target" | "let" | "for" | "step" | "guard"] => {}
             _ => match (open_call(words), Verb::parse(words[0])) {
                 (Some((name, index)), _) => {
@@ -155,12 +147,7 @@ impl Completion<'_> {
             }
             ["on"] => self.groups(),
             _ if !words.contains(&"with") => {
-                self.add(
-                    "with",
-                    KEYWORD,
-                    "with NAME = VALUE, ...",
-                    "sets its parameters",
-                );
+                self.add("with", KEYWORD, "with NAME = VALUE, ...", "sets its parameters");
                 if words.is_empty() {
                     self.add("on", KEYWORD, "on CLUSTER", "runs it on another cluster");
                 }
@@ -188,12 +175,7 @@ impl Completion<'_> {
     fn runbooks(&mut self, typed: &str, quote: &str) {
         for path in candidates(self.workspace, self.document, typed) {
             if let Some(callee) = Callee::load(self.workspace, self.document, &path) {
-                self.add(
-                    &format!("{quote}{path}{quote}"),
-                    FILE,
-                    "runbook",
-                    callee.about(),
-                );
+                self.add(&format!("{quote}{path}{quote}"), FILE, "runbook", callee.about());
             }
         }
     }
@@ -241,12 +223,7 @@ impl Completion<'_> {
     fn guards(&mut self) {
         self.definitions(DeclarationKind::Guard);
         for entry in GUARDS {
-            self.add(
-                entry.name,
-                FUNCTION,
-                &signature(entry.name, entry.arguments),
-                entry.doc,
-            );
+            self.add(entry.name, FUNCTION, &signature(entry.name, entry.arguments), entry.doc);
         }
     }
 
@@ -301,31 +278,17 @@ impl Completion<'_> {
             self.add(name, VARIABLE, "built in", "");
         }
         for entry in FUNCTIONS {
-            self.add(
-                entry.name,
-                FUNCTION,
-                &signature(entry.name, entry.arguments),
-                entry.doc,
-            );
+            self.add(entry.name, FUNCTION, &signature(entry.name, entry.arguments), entry.doc);
         }
     }
 
     fn fields(&mut self, owner: &str) {
         let text = self.document.text.as_str();
-        let is_snapshot = self
-            .document
-            .syntax()
-            .declarations(text)
-            .into_iter()
-            .any(|declared| {
-                &text[declared.name] == owner
-                    && text[declared.source].contains(Function::SnapshotInspect.as_str())
-            });
-        let fields = if is_snapshot {
-            SNAPSHOT_FIELDS
-        } else {
-            builtin_fields(owner)
-        };
+        let is_snapshot = self.document.syntax().declarations(text).into_iter().any(|declared| {
+            &text[declared.name] == owner
+                && text[declared.source].contains(Function::SnapshotInspect.as_str())
+        });
+        let fields = if is_snapshot { SNAPSHOT_FIELDS } else { builtin_fields(owner) };
         for field in fields {
             self.add(field, FIELD, "", "");
         }
@@ -348,22 +311,9 @@ impl Completion<'_> {
     }
 
     fn definitions_in(&mut self, kind: DeclarationKind, text: &str, syntax: &Syntax) {
-        let detail = if kind == DeclarationKind::Guard {
-            "guard"
-        } else {
-            "procedure"
-        };
-        for declared in syntax
-            .declarations(text)
-            .into_iter()
-            .filter(|d| d.kind == kind)
-        {
-            self.add(
-                &text[declared.name],
-                FUNCTION,
-                detail,
-                &text[declared.source],
-            );
+        let detail = if kind == DeclarationKind::Guard { "guard" } else { "procedure" };
+        for declared in syntax.declarations(text).into_iter().filter(|d| d.kind == kind) {
+            self.add(&text[declared.name], FUNCTION, detail, &text[declared.source]);
         }
     }
 
@@ -398,9 +348,7 @@ fn open_call<'a>(words: &[&'a str]) -> Option<(&'a str, usize)> {
             _ => {}
         }
     }
-    open.into_iter()
-        .rev()
-        .find_map(|(name, index)| Some((name?, index)))
+    open.into_iter().rev().find_map(|(name, index)| Some((name?, index)))
 }
 
 /// Counts `host.name` and `"/srv/{dir}"` as one value each.

@@ -10,9 +10,7 @@ use crate::workspace::Workspace;
 
 pub fn all(workspace: &Workspace, document: &Document) -> Vec<Value> {
     let diagnostics = workspace.analysis(document).diagnostics.iter();
-    diagnostics
-        .map(|diagnostic| to_json(workspace, document, diagnostic))
-        .collect()
+    diagnostics.map(|diagnostic| to_json(workspace, document, diagnostic)).collect()
 }
 
 pub fn to_json(workspace: &Workspace, document: &Document, diagnostic: &Diagnostic) -> Value {
@@ -47,14 +45,9 @@ pub fn to_json(workspace: &Workspace, document: &Document, diagnostic: &Diagnost
 
 /// The quoted text that names a file.
 fn mention<'a>(document: &'a Document, file: &str) -> Option<&'a Token> {
-    let mut texts = document
-        .syntax()
-        .tokens
-        .iter()
-        .filter(|token| token.kind == TokenKind::Text);
+    let mut texts = document.syntax().tokens.iter().filter(|token| token.kind == TokenKind::Text);
     texts.find(|token| {
         let name = document.text.slice(token.bytes()).trim_matches('"');
-        file.strip_suffix(name)
-            .is_some_and(|rest| rest.ends_with(['/', ':']))
+        file.strip_suffix(name).is_some_and(|rest| rest.ends_with(['/', ':']))
     })
 }

@@ -33,10 +33,7 @@ impl Document {
     }
 
     pub fn with_text(self, text: Text, version: Option<i64>) -> Self {
-        Self {
-            steps: self.steps,
-            ..Self::new(self.uri, text, version)
-        }
+        Self { steps: self.steps, ..Self::new(self.uri, text, version) }
     }
 
     pub fn syntax(&self) -> &Syntax {
@@ -46,9 +43,7 @@ impl Document {
     /// Its name for the checker.
     pub fn path(&self) -> String {
         let path = self.uri.strip_prefix("file://").unwrap_or(&self.uri);
-        percent_encoding::percent_decode_str(path)
-            .decode_utf8_lossy()
-            .into_owned()
+        percent_encoding::percent_decode_str(path).decode_utf8_lossy().into_owned()
     }
 
     pub fn workspace_edit(&self, edits: Vec<Edit>) -> Value {

@@ -37,12 +37,7 @@ pub fn quick_fixes(
             "edit": document.workspace_edit(edits),
         }))
     };
-    analysis
-        .diagnostics
-        .iter()
-        .filter(is_selected)
-        .filter_map(to_action)
-        .collect()
+    analysis.diagnostics.iter().filter(is_selected).filter_map(to_action).collect()
 }
 
 fn fix(document: &Document, analysis: &Analysis, diagnostic: &Diagnostic) -> Option<Fix> {
@@ -52,20 +47,13 @@ fn fix(document: &Document, analysis: &Analysis, diagnostic: &Diagnostic) -> Opt
         return Some((format!("Change to `{new}`"), vec![(bytes, new.to_owned())]));
     }
     let statement = document.syntax().statement_at(bytes.start)?;
-    let add = |line: &str| {
-        Some((
-            format!("Add `{line}`"),
-            vec![first_line(document, statement, line)?],
-        ))
-    };
+    let add =
+        |line: &str| Some((format!("Add `{line}`"), vec![first_line(document, statement, line)?]));
     match diagnostic.code() {
         Code::MissingEdition => add("edition 1"),
         Code::MissingAbout => add(&format!("about \"{written}\"")),
         Code::UnusedParameter | Code::UnusedTarget | Code::UnusedLet | Code::UnusedImport => {
-            Some((
-                format!("Remove `{written}`"),
-                vec![removal(document, statement)?],
-            ))
+            Some((format!("Remove `{written}`"), vec![removal(document, statement)?]))
         }
         Code::StopsVoters => protect_quorum(document, analysis, diagnostic),
         _ => None,
@@ -93,12 +81,8 @@ fn first_line(document: &Document, statement: &Statement, line: &str) -> Option<
 /// Removes the lines of a statement, if it has no block and shares them with no other.
 fn removal(document: &Document, statement: &Statement) -> Option<Edit> {
     let (text, syntax) = (&document.text, document.syntax());
-    let starts_line = |index: usize| {
-        syntax
-            .tokens
-            .get(index)
-            .is_none_or(|token| token.indent.is_some())
-    };
+    let starts_line =
+        |index: usize| syntax.tokens.get(index).is_none_or(|token| token.indent.is_some());
     let is_alone = starts_line(statement.tokens.start) && starts_line(statement.tokens.end);
     let lines = text.line(statement.bytes.start).start..text.line(statement.bytes.end).end;
     (is_alone && syntax.head(statement) == statement.bytes).then(|| (lines, String::new()))
@@ -120,12 +104,10 @@ fn protect_quorum(
     let mut edits = Vec::new();
     if stop.strategy == Strategy::Parallel {
         let mut tokens = syntax.tokens_of(step).iter();
-        edits.push(
-            match tokens.rfind(|token| text.slice(token.bytes()) == "parallel") {
-                Some(parallel) => (parallel.bytes(), "rolling 1".to_owned()),
-                None => (head.end..head.end, " rolling 1".to_owned()),
-            },
-        );
+        edits.push(match tokens.rfind(|token| text.slice(token.bytes()) == "parallel") {
+            Some(parallel) => (parallel.bytes(), "rolling 1".to_owned()),
+            None => (head.end..head.end, " rolling 1".to_owned()),
+        });
     }
     if !stop.is_guarded {
         edits.push(first_line(

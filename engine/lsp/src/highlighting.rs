@@ -23,9 +23,8 @@ enum Color {
     Comment,
 }
 
-pub const LEGEND: [&str; 8] = [
-    "keyword", "function", "type", "property", "variable", "string", "number", "comment",
-];
+pub const LEGEND: [&str; 8] =
+    ["keyword", "function", "type", "property", "variable", "string", "number", "comment"];
 
 pub fn highlight(document: &Document, bytes: &Range<usize>) -> Value {
     let colored = colors(document, bytes);
@@ -47,18 +46,9 @@ fn colors(document: &Document, bytes: &Range<usize>) -> Vec<(Range<usize>, Color
     let (text, syntax) = (document.text.as_str(), document.syntax());
     let keywords: HashSet<&str> = KEYWORDS.iter().flat_map(KeywordEntry::words).collect();
     let is_wanted = |other: Range<usize>| other.start < bytes.end && other.end > bytes.start;
-    let comments = syntax
-        .comments
-        .iter()
-        .filter(|comment| is_wanted(comment.bytes()));
-    let mut colored: Vec<_> = comments
-        .map(|comment| (comment.bytes(), Color::Comment))
-        .collect();
-    for statement in syntax
-        .statements
-        .iter()
-        .filter(|s| is_wanted(syntax.head(s)))
-    {
+    let comments = syntax.comments.iter().filter(|comment| is_wanted(comment.bytes()));
+    let mut colored: Vec<_> = comments.map(|comment| (comment.bytes(), Color::Comment)).collect();
+    for statement in syntax.statements.iter().filter(|s| is_wanted(syntax.head(s))) {
         let verb = Verb::parse(syntax.first_word(statement, text))
             .filter(|_| statement.place == Place::Step);
         let mut previous = "";

@@ -43,17 +43,8 @@ fn describe_name(workspace: &Workspace, document: &Document, name: Span) -> Opti
     let declared = declarations.into_iter().find(|d| d.name == name.bytes())?;
     let source = text.get(declared.source)?;
     let mut lines = vec![source.to_owned(), String::new()];
-    lines.extend(
-        analysis
-            .names
-            .types
-            .get(&name)
-            .map(|ty| format!("type: {ty}")),
-    );
-    let groups = source
-        .split("group(")
-        .skip(1)
-        .filter_map(|rest| rest.split(')').next());
+    lines.extend(analysis.names.types.get(&name).map(|ty| format!("type: {ty}")));
+    let groups = source.split("group(").skip(1).filter_map(|rest| rest.split(')').next());
     lines.extend(groups.filter_map(|group| describe_group(workspace, group)));
     Some(lines.join("\n"))
 }

@@ -22,28 +22,18 @@ pub fn declaration_at(analysis: &Analysis, document: &Document, offset: usize) -
     }
     // The checker doesn't get to every name in a file with errors.
     let may_guess = first_error(analysis).is_some();
-    let declared = syntax
-        .declarations(text.as_str())
-        .into_iter()
-        .rfind(|declared| {
-            let is_same = text.slice(declared.name.clone()) == text.slice(word.clone());
-            declared.name == word || (may_guess && is_same && declared.is_visible_at(offset))
-        })?;
-    Some(Span {
-        source: 0,
-        start: declared.name.start,
-        end: declared.name.end,
-    })
+    let declared = syntax.declarations(text.as_str()).into_iter().rfind(|declared| {
+        let is_same = text.slice(declared.name.clone()) == text.slice(word.clone());
+        declared.name == word || (may_guess && is_same && declared.is_visible_at(offset))
+    })?;
+    Some(Span { source: 0, start: declared.name.start, end: declared.name.end })
 }
 
 pub fn definition(workspace: &Workspace, document: &Document, offset: usize) -> Option<Value> {
     if let Some(found) = reference_at(workspace, document, offset) {
         return workspace.location_in(&found.callee.source, found.declaration);
     }
-    workspace.location(
-        document,
-        declaration_at(workspace.analysis(document), document, offset)?,
-    )
+    workspace.location(document, declaration_at(workspace.analysis(document), document, offset)?)
 }
 
 pub fn references(
@@ -56,11 +46,7 @@ pub fn references(
     let declaration = declaration_at(analysis, document, offset)?;
     let spans = occurrences(analysis, declaration).into_iter();
     let spans = spans.filter(|span| with_declaration || *span != declaration);
-    Some(
-        spans
-            .filter_map(|span| workspace.location(document, span))
-            .collect(),
-    )
+    Some(spans.filter_map(|span| workspace.location(document, span)).collect())
 }
 
 /// The word to rename. Editors would otherwise end it at a `-`.
@@ -70,12 +56,7 @@ pub fn prepare_rename(
     offset: usize,
 ) -> Result<Value, String> {
     renamable(workspace.analysis(document), document, offset)?;
-    Ok(json!(
-        document
-            .syntax()
-            .word_at(offset)
-            .map(|word| document.text.range(word))
-    ))
+    Ok(json!(document.syntax().word_at(offset).map(|word| document.text.range(word))))
 }
 
 /// Renames only if the result is valid.
@@ -86,24 +67,14 @@ pub fn rename(
     new: &str,
 ) -> Result<Value, String> {
     if new.is_empty() || !new.chars().all(is_word_char) {
-        return Err(format!(
-            "`{new}` isn't a name: use letters, digits, `_` and `-`"
-        ));
+        return Err(format!("`{new}` isn't a name: use letters, digits, `_` and `-`"));
     }
     let analysis = workspace.analysis(document);
     let declaration = renamable(analysis, document, offset)?;
     let old = document.text.slice(declaration.bytes());
     // The span of a use includes parentheses around the name.
-    let edit = |span: Span| {
-        (
-            span.bytes(),
-            document.text.slice(span.bytes()).replace(old, new),
-        )
-    };
-    let edits: Vec<_> = occurrences(analysis, declaration)
-        .into_iter()
-        .map(edit)
-        .collect();
+    let edit = |span: Span| (span.bytes(), document.text.slice(span.bytes()).replace(old, new));
+    let edits: Vec<_> = occurrences(analysis, declaration).into_iter().map(edit).collect();
     // Such a name can't collide with another one, which saves checking the whole file again.
     if is_ordinary_name(new) && !analysis.sources.iter().any(|file| file.text.contains(new)) {
         return Ok(document.workspace_edit(edits));
@@ -120,19 +91,13 @@ fn renamable(analysis: &Analysis, document: &Document, offset: usize) -> Result<
     let declaration = declaration_at(analysis, document, offset)
         .ok_or("only parameters, targets, lets, procedures and guards can be renamed")?;
     if let Some(error) = first_error(analysis) {
-        return Err(format!(
-            "fix this first, since it may hide a use of the name: {error}"
-        ));
+        return Err(format!("fix this first, since it may hide a use of the name: {error}"));
     }
     let is_procedure = !analysis.names.types.contains_key(&declaration);
     if is_procedure && (declaration.source != 0 || analysis.is_library) {
-        return Err(
-            "rename a library's procedure or guard by hand: any file may use it".to_owned(),
-        );
+        return Err("rename a library's procedure or guard by hand: any file may use it".to_owned());
     }
-    let elsewhere = occurrences(analysis, declaration)
-        .into_iter()
-        .find(|span| span.source != 0);
+    let elsewhere = occurrences(analysis, declaration).into_iter().find(|span| span.source != 0);
     match elsewhere.and_then(|span| analysis.sources.get(span.source)) {
         Some(template) => Err(format!(
             "rename it by hand: {} uses it, and other runbooks may share that template",
@@ -144,11 +109,7 @@ fn renamable(analysis: &Analysis, document: &Document, offset: usize) -> Result<
 
 /// A declaration and its uses, in order.
 fn occurrences(analysis: &Analysis, declaration: Span) -> Vec<Span> {
-    let uses = analysis
-        .names
-        .uses
-        .iter()
-        .filter(|u| u.declaration == declaration);
+    let uses = analysis.names.uses.iter().filter(|u| u.declaration == declaration);
     let mut spans: Vec<Span> = uses.map(|u| u.span).chain([declaration]).collect();
     spans.sort();
     spans.dedup();
@@ -156,8 +117,5 @@ fn occurrences(analysis: &Analysis, declaration: Span) -> Vec<Span> {
 }
 
 fn first_error(analysis: &Analysis) -> Option<&Diagnostic> {
-    analysis
-        .diagnostics
-        .iter()
-        .find(|d| d.severity() == Severity::Error)
+    analysis.diagnostics.iter().find(|d| d.severity() == Severity::Error)
 }

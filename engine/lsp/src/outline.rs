@@ -39,9 +39,7 @@ fn symbols(document: &Document, mut statements: &[Statement], depth: usize) -> V
 fn symbol(document: &Document, statement: &Statement) -> Option<Value> {
     let text = &document.text;
     let (keyword, rest) = document.syntax().tokens_of(statement).split_first()?;
-    let first = rest
-        .first()
-        .or((text.slice(keyword.bytes()) == "finally").then_some(keyword))?;
+    let first = rest.first().or((text.slice(keyword.bytes()) == "finally").then_some(keyword))?;
     let keyword = text.slice(keyword.bytes());
     let kind = match keyword {
         "runbook" => MODULE,
@@ -53,9 +51,7 @@ fn symbol(document: &Document, statement: &Statement) -> Option<Value> {
     };
 
     let last = match first.kind {
-        TokenKind::Text => rest
-            .iter()
-            .find(|token| text.slice(token.bytes()).ends_with('"'))?,
+        TokenKind::Text => rest.iter().find(|token| text.slice(token.bytes()).ends_with('"'))?,
         _ => first,
     };
     let name = text.slice(first.start..last.end).trim_matches('"').trim();

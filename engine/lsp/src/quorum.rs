@@ -19,11 +19,7 @@ pub fn lenses(workspace: &Workspace, document: &Document) -> Vec<Value> {
         let cases: Vec<String> = sizes.iter().map(|voters| describe(stop, *voters)).collect();
         format!("Worst case in a healthy cluster: {}", cases.join(" · "))
     };
-    let mut titles: Vec<_> = analysis
-        .stops
-        .iter()
-        .map(|stop| (stop.line, title(stop)))
-        .collect();
+    let mut titles: Vec<_> = analysis.stops.iter().map(|stop| (stop.line, title(stop))).collect();
     titles.sort();
     titles.dedup();
     let lenses = titles.into_iter().map(|(line, title)| {
@@ -40,11 +36,7 @@ fn describe(stop: &MemberStop, voters: usize) -> String {
         _ => voters,
     };
     let healthy = voters.saturating_sub(stopped);
-    let quorum = Quorum {
-        voters,
-        healthy,
-        unknown: 0,
-    };
+    let quorum = Quorum { voters, healthy, unknown: 0 };
     if quorum.holds() {
         format!("{healthy}/{voters} healthy, can lose {}", quorum.can_lose())
     } else if stop.is_guarded {

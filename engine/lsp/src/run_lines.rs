@@ -32,9 +32,7 @@ impl Callee {
     /// `path` may have its quotation marks. None if there is no such file, or it's a library.
     pub fn load(workspace: &Workspace, document: &Document, path: &str) -> Option<Self> {
         let loader = workspace.loader(document);
-        let source = loader
-            .import(path.trim_matches('"'), &document.path())
-            .ok()?;
+        let source = loader.import(path.trim_matches('"'), &document.path()).ok()?;
         let syntax = Syntax::new(&source.text);
         let callee = Self { source, syntax };
         callee.lines("runbook").next()?;
@@ -59,10 +57,7 @@ impl Callee {
     /// Each parameter's name, and the line that declares it.
     pub fn parameters(&self) -> impl Iterator<Item = (Range<usize>, &str)> {
         self.lines("param").filter_map(|line| {
-            Some((
-                self.second_token(line)?,
-                &self.source.text[self.syntax.head(line)],
-            ))
+            Some((self.second_token(line)?, &self.source.text[self.syntax.head(line)]))
         })
     }
 
@@ -71,15 +66,9 @@ impl Callee {
         let text = &self.source.text;
         let is_named =
             |line: &&Statement| self.second_token(line).is_some_and(|at| &text[at] == name);
-        let tokens = self
-            .lines("param")
-            .find(is_named)
-            .map(|line| self.syntax.tokens_of(line));
-        let words: Vec<_> = tokens
-            .into_iter()
-            .flatten()
-            .map(|token| &text[token.bytes()])
-            .collect();
+        let tokens = self.lines("param").find(is_named).map(|line| self.syntax.tokens_of(line));
+        let words: Vec<_> =
+            tokens.into_iter().flatten().map(|token| &text[token.bytes()]).collect();
         match words.get(3..).unwrap_or_default() {
             ["bool", ..] => vec!["true", "false"],
             ["leases", ..] => vec!["expire", "keep", "drop"],
@@ -94,11 +83,7 @@ impl Callee {
 
     fn describe(&self, name: &str) -> String {
         let parameters: Vec<_> = self.parameters().map(|(_, line)| line).collect();
-        format!(
-            "runbook {name}\n\n{}\n\n{}",
-            self.about(),
-            parameters.join("\n")
-        )
+        format!("runbook {name}\n\n{}\n\n{}", self.about(), parameters.join("\n"))
     }
 }
 
@@ -135,12 +120,7 @@ pub fn reference_at(
             parameters.find(|(name, _)| callee.source.text[name.clone()] == *words[at])?;
         (word, name, line.to_owned())
     };
-    Some(Reference {
-        bytes,
-        callee,
-        declaration,
-        description,
-    })
+    Some(Reference { bytes, callee, declaration, description })
 }
 
 /// Whether the name of a parameter follows these words, which start after the path.
@@ -158,22 +138,12 @@ pub fn expects_parameter(words: &[&str]) -> bool {
 pub fn candidates(workspace: &Workspace, document: &Document, typed: &str) -> BTreeSet<String> {
     let settings = &workspace.settings;
     if typed.starts_with("embedded:") {
-        return settings
-            .shipped
-            .iter()
-            .map(|name| format!("embedded:{name}"))
-            .collect();
+        return settings.shipped.iter().map(|name| format!("embedded:{name}")).collect();
     }
     let below = typed.rfind('/').map_or("", |at| &typed[..=at]);
     let own = PathBuf::from(document.path());
-    let dirs = own
-        .parent()
-        .into_iter()
-        .chain(settings.search.iter().map(PathBuf::as_path));
-    let entries = dirs
-        .flat_map(|dir| std::fs::read_dir(dir.join(below)))
-        .flatten()
-        .flatten();
+    let dirs = own.parent().into_iter().chain(settings.search.iter().map(PathBuf::as_path));
+    let entries = dirs.flat_map(|dir| std::fs::read_dir(dir.join(below))).flatten().flatten();
     let files = entries.filter(|entry| entry.path() != own);
     let names = files.filter_map(|entry| Some(format!("{below}{}", entry.file_name().to_str()?)));
     let names = names.filter(|name| Path::new(name).extension() == Some("etcdrb".as_ref()));

@@ -106,30 +106,17 @@ impl Server<'_> {
     fn respond(&self, request: Request) {
         let params = serde_json::from_value(request.params);
         let params = params.map_err(|error| (ErrorCode::InvalidParams, error.to_string()));
-        self.send(
-            match params.and_then(|params| self.answer(&request.method, &params)) {
-                Ok(result) => Response {
-                    id: request.id,
-                    response_result: Ok(result),
-                },
-                Err((code, message)) => Response::new_err(request.id, code as i32, message),
-            },
-        );
+        self.send(match params.and_then(|params| self.answer(&request.method, &params)) {
+            Ok(result) => Response { id: request.id, response_result: Ok(result) },
+            Err((code, message)) => Response::new_err(request.id, code as i32, message),
+        });
     }
 
     fn answer(&self, method: &str, params: &Params) -> Result<Value, Refusal> {
         let failed = |message| (ErrorCode::RequestFailed, message);
-        let unknown = || {
-            (
-                ErrorCode::MethodNotFound,
-                format!("`{method}` isn't supported"),
-            )
-        };
+        let unknown = || (ErrorCode::MethodNotFound, format!("`{method}` isn't supported"));
         let workspace = &self.workspace;
-        let uri = params
-            .arguments
-            .first()
-            .unwrap_or(&params.text_document.uri);
+        let uri = params.arguments.first().unwrap_or(&params.text_document.uri);
         let document = match workspace.documents.get(uri) {
             Some(document) => document,
             None if uri.is_empty() => return Err(unknown()),
@@ -208,11 +195,9 @@ impl Server<'_> {
         for other in documents.values_mut() {
             // After a file is saved or closed, any import or template may be different.
             let is_affected =
-                path.as_ref()
-                    .zip(other.analysis.get())
-                    .is_none_or(|(path, analysis)| {
-                        analysis.sources.iter().any(|source| source.name == *path)
-                    });
+                path.as_ref().zip(other.analysis.get()).is_none_or(|(path, analysis)| {
+                    analysis.sources.iter().any(|source| source.name == *path)
+                });
             if is_affected {
                 other.analysis.take();
                 self.outdated.insert(other.uri.clone());
@@ -232,10 +217,7 @@ impl Server<'_> {
                 }),
                 None => json!({"uri": uri, "diagnostics": []}),
             };
-            self.send(Notification::new(
-                "textDocument/publishDiagnostics".to_owned(),
-                params,
-            ));
+            self.send(Notification::new("textDocument/publishDiagnostics".to_owned(), params));
         }
     }
 

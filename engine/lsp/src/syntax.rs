@@ -47,9 +47,7 @@ pub enum DeclarationKind {
 impl Syntax {
     pub fn new(text: &str) -> Self {
         let mut tokens = tokenize(text);
-        let comments = tokens
-            .extract_if(.., |t| t.kind == TokenKind::Comment)
-            .collect();
+        let comments = tokens.extract_if(.., |t| t.kind == TokenKind::Comment).collect();
         let mut statements: Vec<Statement> = Vec::new();
         // The statement of each open block, and the place inside of it.
         let mut blocks: Vec<(Option<usize>, Place)> = Vec::new();
@@ -86,11 +84,7 @@ impl Syntax {
         for owner in blocks.into_iter().filter_map(|(owner, _)| owner) {
             statements[owner].bytes.end = text.len();
         }
-        Self {
-            tokens,
-            comments,
-            statements,
-        }
+        Self { tokens, comments, statements }
     }
 
     pub fn tokens_of(&self, statement: &Statement) -> &[Token] {
@@ -115,18 +109,14 @@ impl Syntax {
     /// The word under a cursor, or right before it.
     pub fn word_at(&self, offset: usize) -> Option<Range<usize>> {
         let first = self.tokens.partition_point(|token| token.end < offset);
-        let mut near = self.tokens[first..]
-            .iter()
-            .take_while(|token| token.start <= offset);
-        near.find(|token| token.kind == TokenKind::Word)
-            .map(Token::bytes)
+        let mut near = self.tokens[first..].iter().take_while(|token| token.start <= offset);
+        near.find(|token| token.kind == TokenKind::Word).map(Token::bytes)
     }
 
     /// The name after `gives`, which the lines below its step can use.
     fn output_of(&self, statement: &Statement, text: &str) -> Option<Declaration> {
-        let step = &self.statements[statement
-            .parent
-            .filter(|_| self.first_word(statement, text) == "shell")?];
+        let step = &self.statements
+            [statement.parent.filter(|_| self.first_word(statement, text) == "shell")?];
         let mut pairs = self.tokens_of(statement).windows(2);
         let pair = pairs
             .find(|pair| &text[pair[0].bytes()] == "gives" && pair[1].kind == TokenKind::Word)?;
@@ -142,14 +132,8 @@ impl Syntax {
         let mut found = Vec::new();
         for statement in &self.statements {
             found.extend(self.output_of(statement, text));
-            let [
-                keyword,
-                name @ Token {
-                    kind: TokenKind::Word,
-                    ..
-                },
-                rest @ ..,
-            ] = self.tokens_of(statement)
+            let [keyword, name @ Token { kind: TokenKind::Word, .. }, rest @ ..] =
+                self.tokens_of(statement)
             else {
                 continue;
             };
@@ -168,12 +152,7 @@ impl Syntax {
                 "guard" => (DeclarationKind::Guard, source.clone()),
                 _ => (DeclarationKind::Value, block),
             };
-            found.push(Declaration {
-                name: name.bytes(),
-                source,
-                scope,
-                kind,
-            });
+            found.push(Declaration { name: name.bytes(), source, scope, kind });
             let parameters = rest
                 .windows(2)
                 .filter(|pair| kind != DeclarationKind::Value && &text[pair[1].bytes()] == ":");

@@ -30,10 +30,7 @@ impl Text {
     pub fn new(content: String) -> Self {
         let mut line_starts = vec![0];
         line_starts.extend(content.match_indices('\n').map(|(at, _)| at + 1));
-        Self {
-            content,
-            line_starts,
-        }
+        Self { content, line_starts }
     }
 
     pub fn as_str(&self) -> &str {
@@ -71,10 +68,7 @@ impl Text {
     }
 
     pub fn range(&self, bytes: Range<usize>) -> PositionRange {
-        PositionRange {
-            start: self.position(bytes.start),
-            end: self.position(bytes.end),
-        }
+        PositionRange { start: self.position(bytes.start), end: self.position(bytes.end) }
     }
 
     /// The line around an offset, with its line break.
@@ -107,9 +101,5 @@ impl Text {
 }
 
 pub fn utf16_len(text: &str) -> usize {
-    if text.is_ascii() {
-        text.len()
-    } else {
-        text.encode_utf16().count()
-    }
+    if text.is_ascii() { text.len() } else { text.encode_utf16().count() }
 }

@@ -52,12 +52,7 @@ pub fn tokenize(text: &str) -> Vec<Token> {
         while let Some(first) = rest.chars().next() {
             let (kind, length) = next_token(first, rest, &mut mode);
             let start = line_start + line.len() - rest.len();
-            tokens.push(Token {
-                kind,
-                start,
-                end: start + length,
-                indent: indent.take(),
-            });
+            tokens.push(Token { kind, start, end: start + length, indent: indent.take() });
             rest = rest[length..].trim_ascii_start();
         }
         if mode == Mode::Expression {

@@ -42,34 +42,21 @@ pub struct Workspace {
 
 impl Workspace {
     pub fn new(settings: Settings) -> Self {
-        Self {
-            settings,
-            documents: BTreeMap::new(),
-            scratch: OnceCell::new(),
-        }
+        Self { settings, documents: BTreeMap::new(), scratch: OnceCell::new() }
     }
 
     pub fn analysis<'a>(&self, document: &'a Document) -> &'a Analysis {
         document.analysis.get_or_init(|| {
-            let source = SourceText {
-                name: document.path(),
-                text: document.text.as_str().to_owned(),
-            };
-            runbook_dsl::analyze(
-                source,
-                &self.loader(document),
-                &mut document.steps.borrow_mut(),
-            )
+            let source =
+                SourceText { name: document.path(), text: document.text.as_str().to_owned() };
+            runbook_dsl::analyze(source, &self.loader(document), &mut document.steps.borrow_mut())
         })
     }
 
     pub fn loader(&self, document: &Document) -> impl Loader {
         let saved =
             (self.settings.loader)(Path::new(&document.path()).parent(), &self.settings.search);
-        EditorLoader {
-            workspace: self,
-            saved,
-        }
+        EditorLoader { workspace: self, saved }
     }
 
     /// The protocol's form of a span in a document's analysis.
@@ -98,10 +85,7 @@ impl Workspace {
     pub fn scratch_file(&self, name: &str) -> Option<PathBuf> {
         let create = || {
             let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-            tempfile::Builder::new()
-                .prefix("runbook-")
-                .permissions(private)
-                .tempdir()
+            tempfile::Builder::new().prefix("runbook-").permissions(private).tempdir()
         };
         let directory = self.scratch.get_or_init(create).as_ref().ok()?;
         Some(directory.path().join(name))
@@ -109,15 +93,9 @@ impl Workspace {
 }
 
 pub fn file_uri(path: &Path) -> String {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-        .remove(b'/')
-        .remove(b'.')
-        .remove(b'-')
-        .remove(b'_');
-    format!(
-        "file://{}",
-        utf8_percent_encode(&path.to_string_lossy(), ESCAPED)
-    )
+    const ESCAPED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
+    format!("file://{}", utf8_percent_encode(&path.to_string_lossy(), ESCAPED))
 }
 
 /// Imports files as they are in the editor, saved or not.

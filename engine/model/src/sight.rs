@@ -125,18 +125,14 @@ pub fn is_set_up<'a>(view: &'a View, host: &HostName) -> Sight<'a> {
     }
 
     // Another service manager can only start an etcd that the host has.
-    let has_member_dir = view
-        .data_dir(host)
-        .is_some_and(|dir| dir.exists && !dir.empty);
+    let has_member_dir = view.data_dir(host).is_some_and(|dir| dir.exists && !dir.empty);
     if !found.facts.has_systemd && (has_member_dir || found.facts.tool("etcd").is_some()) {
         return Sight::Unseen(Blindness::NoSystemd);
     }
 
     // If the operator or another member confirms the unit's name, other units belong to other etcds.
     let has_same_unit = |other: &HostName| {
-        let unit = view
-            .facts(other)
-            .and_then(|f| f.services.get(&found.spec.unit));
+        let unit = view.facts(other).and_then(|f| f.services.get(&found.spec.unit));
         unit.is_some_and(|unit| unit.exists)
     };
     if found.spec.is_declared("etcd_unit") || view.specs.keys().any(has_same_unit) {
@@ -161,9 +157,8 @@ pub fn is_set_up<'a>(view: &'a View, host: &HostName) -> Sight<'a> {
 /// If the inventory says how to install etcd, the host may also have been reinstalled around its data.
 /// That explanation only fails if another member runs, and so shows that members have no such unit.
 fn may_be_started_otherwise(found: &Installation<'_>, view: &View) -> bool {
-    let has_member = view
-        .data_dir(&found.spec.host)
-        .is_some_and(|dir| dir.has_member || dir.is_unreadable);
+    let has_member =
+        view.data_dir(&found.spec.host).is_some_and(|dir| dir.has_member || dir.is_unreadable);
     let runs_on_host = |other: &HostName| {
         let installation = view.installation_on_host(other);
         installation.is_some_and(|other| other.process.is_some() && other.tool().is_none())

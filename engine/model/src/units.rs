@@ -2,12 +2,8 @@
 
 /// Bytes in the largest binary unit that fits, with one decimal: `41.2 MiB`.
 pub fn bytes(count: u64) -> String {
-    const UNITS: [(&str, u64); 4] = [
-        ("TiB", 1 << 40),
-        ("GiB", 1 << 30),
-        ("MiB", 1 << 20),
-        ("KiB", 1 << 10),
-    ];
+    const UNITS: [(&str, u64); 4] =
+        [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
     for (unit, scale) in UNITS {
         if count >= scale {
             let tenths = u128::from(count) * 10 / u128::from(scale);

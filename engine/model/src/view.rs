@@ -115,12 +115,7 @@ impl Needs {
             ignores_test_cache,
             hosts,
             members,
-            query:
-                MemberQuery {
-                    hash_at,
-                    hash_up_to,
-                    timeout_ms,
-                },
+            query: MemberQuery { hash_at, hash_up_to, timeout_ms },
             votes,
             peer_reports,
             further_answers,

@@ -56,10 +56,8 @@ impl Alert {
 
     /// The expression with selectors such as `job="etcd"` and `cluster="prod"`.
     pub fn expression(&self, job: &str, cluster: &str) -> String {
-        let whole = self
-            .expr
-            .replace("$ONLY_UNSCRAPED", ONLY_UNSCRAPED)
-            .replace("$REMOVED", REMOVED);
+        let whole =
+            self.expr.replace("$ONLY_UNSCRAPED", ONLY_UNSCRAPED).replace("$REMOVED", REMOVED);
         let with_value =
             |text: String, (name, value): &(&str, f64)| text.replace(name, &value.to_string());
         let whole = thresholds::OF_ALERTS.iter().fold(whole, with_value);

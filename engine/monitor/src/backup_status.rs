@@ -73,25 +73,14 @@ impl BackupStatus {
                 (is_known || self.unreadable.is_some()).then(|| self.unreadable.is_none().into()),
             ),
             (Metric::BackupTimestamp, newest_at.map(i128::from)),
-            (
-                Metric::BackupAgeLimit,
-                self.interval_s.map(|_| self.age_limit_s().into()),
-            ),
+            (Metric::BackupAgeLimit, self.interval_s.map(|_| self.age_limit_s().into())),
             (Metric::BackupSize, self.newest_size.map(i128::from)),
             (Metric::BackupDataDiffers, self.data_differs.map(i128::from)),
             (Metric::BackupFailed, failed),
-            (
-                Metric::BackupProven,
-                self.proven_at.or(never).map(i128::from),
-            ),
-            (
-                Metric::RestoreEstimate,
-                self.restore_ms.map(|ms| ms.div_ceil(1000).into()),
-            ),
+            (Metric::BackupProven, self.proven_at.or(never).map(i128::from)),
+            (Metric::RestoreEstimate, self.restore_ms.map(|ms| ms.div_ceil(1000).into())),
         ];
-        samples
-            .into_iter()
-            .filter_map(|(metric, value)| Some((metric, value?)))
+        samples.into_iter().filter_map(|(metric, value)| Some((metric, value?)))
     }
 }
 

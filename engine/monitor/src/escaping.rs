@@ -28,10 +28,7 @@ mod tests {
     #[test]
     fn escapes_promql_strings() {
         assert_eq!(promql_string("etcd"), "\"etcd\"");
-        assert_eq!(
-            promql_string("a\"} or up{\\\n\u{1}"),
-            "\"a\\\"} or up{\\\\\\n\\u0001\""
-        );
+        assert_eq!(promql_string("a\"} or up{\\\n\u{1}"), "\"a\\\"} or up{\\\\\\n\\u0001\"");
     }
 
     #[test]

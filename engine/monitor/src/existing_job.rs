@@ -8,12 +8,9 @@ use serde_json::Value;
 use crate::escaping::{escape_template, promql_string};
 
 pub(crate) fn description(text: &str, cluster: &str) -> String {
-    text.replace(
-        "{{ $labels.member }} ({{ $labels.instance }})",
-        "{{ $labels.instance }}",
-    )
-    .replace("$labels.member", "$labels.instance")
-    .replace("{{ $labels.cluster }}", &escape_template(cluster))
+    text.replace("{{ $labels.member }} ({{ $labels.instance }})", "{{ $labels.instance }}")
+        .replace("$labels.member", "$labels.instance")
+        .replace("{{ $labels.cluster }}", &escape_template(cluster))
 }
 
 pub(crate) fn dashboard(own: &str, cluster: &str, job: &str) -> serde_json::Result<String> {
@@ -52,8 +49,7 @@ fn adapt(value: &mut Value, cluster: &str, job: &str) {
 
 /// The variable `member` now holds instances, which these metrics don't have.
 fn for_own_labels(text: &str, cluster: &str) -> String {
-    text.replace(", member=~\"$member\"", "")
-        .replace("\"$cluster\"", &promql_string(cluster))
+    text.replace(", member=~\"$member\"", "").replace("\"$cluster\"", &promql_string(cluster))
 }
 
 fn for_job(text: &str, job: &str) -> String {
@@ -61,8 +57,5 @@ fn for_job(text: &str, job: &str) -> String {
         .replace("member=~", "instance=~")
         .replace("member)", "instance)")
         .replace("{{member}}", "{{instance}}")
-        .replace(
-            "cluster=\"$cluster\"",
-            &format!("job={}", promql_string(job)),
-        )
+        .replace("cluster=\"$cluster\"", &format!("job={}", promql_string(job)))
 }

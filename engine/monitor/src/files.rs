@@ -114,11 +114,7 @@ pub fn generate_all(
 ) -> Result<(Vec<MonitoringFile>, Vec<Note>), MonitorError> {
     let (mut clusters, mut notes) = (Vec::new(), Vec::new());
     for spec in specs {
-        clusters.extend(target::clusters(
-            &spec.groups,
-            &spec.inventory_flags,
-            &mut notes,
-        )?);
+        clusters.extend(target::clusters(&spec.groups, &spec.inventory_flags, &mut notes)?);
     }
     let Some(spec) = specs.first().filter(|_| !clusters.is_empty()) else {
         return Err(MonitorError::NoMembers);
@@ -146,30 +142,18 @@ pub fn generate_all(
             name: PROMETHEUS,
             text: CONFIG_HEADER.to_owned() + &serde_saphyr::to_string(&config)?,
         },
-        MonitoringFile {
-            name: RULES,
-            text: to_yaml(&rules)?,
-        },
-        MonitoringFile {
-            name: DASHBOARD,
-            text: DASHBOARD_JSON.to_owned(),
-        },
+        MonitoringFile { name: RULES, text: to_yaml(&rules)? },
+        MonitoringFile { name: DASHBOARD, text: DASHBOARD_JSON.to_owned() },
     ];
     Ok((files, notes))
 }
 
 fn for_existing_job(clusters: &[Cluster], job: &str) -> Result<Vec<MonitoringFile>, MonitorError> {
     let [cluster] = clusters else {
-        return Err(MonitorError::SharedJob {
-            job: job.to_owned(),
-            count: clusters.len(),
-        });
+        return Err(MonitorError::SharedJob { job: job.to_owned(), count: clusters.len() });
     };
     Ok(vec![
-        MonitoringFile {
-            name: RULES,
-            text: to_yaml(&rules_file(clusters, Some(job)))?,
-        },
+        MonitoringFile { name: RULES, text: to_yaml(&rules_file(clusters, Some(job)))? },
         MonitoringFile {
             name: DASHBOARD,
             text: existing_job::dashboard(DASHBOARD_JSON, &cluster.name, job)?,

@@ -34,14 +34,9 @@ pub(crate) fn keep(generated: &mut Value, current: &Value) {
 fn changed_times(new: Option<&Value>, old: Option<&Value>) -> Map<String, Value> {
     let times = |global: Option<&Value>| -> Map<String, Value> {
         let entry = |name: &str| Some((name.to_owned(), global?.get(name)?.clone()));
-        ["scrape_interval", "scrape_timeout"]
-            .into_iter()
-            .filter_map(entry)
-            .collect()
+        ["scrape_interval", "scrape_timeout"].into_iter().filter_map(entry).collect()
     };
-    Some(times(old))
-        .filter(|old| *old != times(new))
-        .unwrap_or_default()
+    Some(times(old)).filter(|old| *old != times(new)).unwrap_or_default()
 }
 
 fn keep_fields(fields: &mut Map<String, Value>, old: &Map<String, Value>) {
@@ -56,15 +51,9 @@ fn keep_jobs(jobs: &mut Vec<Value>, old: &[Value], earlier_times: &Map<String, V
     let name = |job: &Value| job["job_name"].as_str().unwrap_or_default().to_owned();
     let is_generated_again =
         |job: &Value| name(job) != STATUS_JOB && jobs.iter().any(|new| name(new) == name(job));
-    let mut kept: Vec<_> = old
-        .iter()
-        .filter(|job| !is_of_members(job) && !is_generated_again(job))
-        .cloned()
-        .collect();
-    if kept
-        .iter()
-        .any(|job| name(job) == STATUS_JOB || scrapes_node_exporter(job))
-    {
+    let mut kept: Vec<_> =
+        old.iter().filter(|job| !is_of_members(job) && !is_generated_again(job)).cloned().collect();
+    if kept.iter().any(|job| name(job) == STATUS_JOB || scrapes_node_exporter(job)) {
         jobs.retain(|job| name(job) != STATUS_JOB);
     }
     let others = kept.iter_mut().filter(|job| name(job) != STATUS_JOB);
@@ -84,9 +73,8 @@ fn is_of_members(job: &Value) -> bool {
     let is_member = |config: &Value| {
         config["labels"]["member"].is_string() && config["labels"]["cluster"].is_string()
     };
-    let cluster = static_configs(job)
-        .next()
-        .and_then(|config| config["labels"]["cluster"].as_str());
+    let cluster =
+        static_configs(job).next().and_then(|config| config["labels"]["cluster"].as_str());
     let has_our_name =
         cluster.is_some_and(|cluster| name == cluster || name == format!("etcd-{cluster}"));
     has_our_name && static_configs(job).all(is_member)

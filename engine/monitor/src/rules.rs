@@ -51,14 +51,9 @@ struct Annotations {
 pub(crate) fn rules_file(clusters: &[Cluster], existing_job: Option<&str>) -> RulesFile {
     let group = |cluster: &Cluster| {
         let rule = |alert| alert_rule(alert, cluster, existing_job);
-        RuleGroup {
-            name: cluster.job(),
-            rules: ALERTS.iter().map(rule).collect(),
-        }
+        RuleGroup { name: cluster.job(), rules: ALERTS.iter().map(rule).collect() }
     };
-    RulesFile {
-        groups: clusters.iter().map(group).collect(),
-    }
+    RulesFile { groups: clusters.iter().map(group).collect() }
 }
 
 fn alert_rule(alert: &Alert, cluster: &Cluster, existing_job: Option<&str>) -> AlertRule {

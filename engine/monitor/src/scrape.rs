@@ -95,9 +95,7 @@ fn scrape_job(cluster: &Cluster, tls: &TlsFiles) -> ScrapeJob {
     let job_name = cluster.job();
     let scheme = cluster.targets.first().map_or(Scheme::Https, |t| t.scheme);
     let path = |chosen: &Option<String>, default_name: &str| {
-        chosen
-            .clone()
-            .unwrap_or_else(|| format!("/etc/prometheus/{job_name}-{default_name}"))
+        chosen.clone().unwrap_or_else(|| format!("/etc/prometheus/{job_name}-{default_name}"))
     };
     let uses_tls = cluster.targets.iter().any(|t| t.scheme == Scheme::Https);
     let tls_config = uses_tls.then(|| TlsConfig {
@@ -124,9 +122,5 @@ fn scrape_job(cluster: &Cluster, tls: &TlsFiles) -> ScrapeJob {
 
 /// A duration in Prometheus' notation: whole seconds, or milliseconds.
 fn duration(ms: u64) -> String {
-    if ms.is_multiple_of(1000) {
-        format!("{}s", ms / 1000)
-    } else {
-        format!("{ms}ms")
-    }
+    if ms.is_multiple_of(1000) { format!("{}s", ms / 1000) } else { format!("{ms}ms") }
 }

@@ -82,23 +82,18 @@ impl Metric {
     #[allow(clippy::too_many_lines)]
     const fn name_and_help(self) -> (&'static str, &'static str) {
         match self {
-            Metric::StatusTimestamp => (
-                "runbook_etcd_status_timestamp_seconds",
-                "Time of the last cluster check.",
-            ),
+            Metric::StatusTimestamp => {
+                ("runbook_etcd_status_timestamp_seconds", "Time of the last cluster check.")
+            }
             Metric::MemberUp => ("runbook_etcd_member_up", "Whether the member answered."),
             Metric::Voters => (
                 "runbook_etcd_voters",
                 "Voting members; if no member responds, the members in the inventory.",
             ),
-            Metric::HealthyVoters => (
-                "runbook_etcd_healthy_voters",
-                "Voting members that respond and have a leader.",
-            ),
-            Metric::Quorum => (
-                "runbook_etcd_quorum",
-                "Healthy voting members needed for writes.",
-            ),
+            Metric::HealthyVoters => {
+                ("runbook_etcd_healthy_voters", "Voting members that respond and have a leader.")
+            }
+            Metric::Quorum => ("runbook_etcd_quorum", "Healthy voting members needed for writes."),
             Metric::HasQuorum => (
                 "runbook_etcd_has_quorum",
                 "Whether the cluster has quorum; also 0 if members belong to different clusters; absent if too few could be checked.",
@@ -112,10 +107,9 @@ impl Metric {
                 "When the certificate expires. server: as served, or the file on the host; peer and ca: the files on the host; client: the file on the control node.",
             ),
             Metric::DbSize => ("runbook_etcd_db_size_bytes", "Size of the database file."),
-            Metric::DbSizeInUse => (
-                "runbook_etcd_db_size_in_use_bytes",
-                "Size of the database file that is in use.",
-            ),
+            Metric::DbSizeInUse => {
+                ("runbook_etcd_db_size_in_use_bytes", "Size of the database file that is in use.")
+            }
             Metric::Quota => (
                 "runbook_etcd_quota_bytes",
                 "Database quota, if the member reports it (3.6 and later) or the inventory sets one.",
@@ -148,10 +142,9 @@ impl Metric {
                 "runbook_etcd_backup_age_limit_seconds",
                 "How old the newest backup may get, by its schedule.",
             ),
-            Metric::BackupSize => (
-                "runbook_etcd_backup_size_bytes",
-                "Size of the newest backup's snapshot.",
-            ),
+            Metric::BackupSize => {
+                ("runbook_etcd_backup_size_bytes", "Size of the newest backup's snapshot.")
+            }
             Metric::BackupDataDiffers => (
                 "runbook_etcd_backup_data_differs",
                 "Whether the members' data differed when this user last took a backup.",
@@ -200,18 +193,12 @@ impl StatusSamples {
         client_certificates: &BTreeMap<String, String>,
         backups: &BTreeMap<String, BackupStatus>,
     ) -> Self {
-        Self {
-            samples: samples_of(view, client_certificates, backups),
-            examined: BTreeMap::new(),
-        }
+        Self { samples: samples_of(view, client_certificates, backups), examined: BTreeMap::new() }
     }
 
     /// Adds a certificate that was issued to a client.
     pub fn add_client_certificate(&mut self, cluster: &str, client: &str, not_after: i64) {
-        let labels = vec![
-            ("cluster", cluster.to_owned()),
-            ("client", client.to_owned()),
-        ];
+        let labels = vec![("cluster", cluster.to_owned()), ("client", client.to_owned())];
         let key = (Metric::ClientCertificateExpiry, labels);
         self.samples.insert(key, not_after.into());
     }
@@ -252,12 +239,7 @@ fn samples_of(
             .filter(|(_, spec)| spec.cluster == cluster)
             .map(|(host, spec)| (host.clone(), spec.clone()))
             .collect();
-        let mut exporter = ClusterExporter {
-            cluster,
-            view,
-            specs: &specs,
-            samples: &mut samples,
-        };
+        let mut exporter = ClusterExporter { cluster, view, specs: &specs, samples: &mut samples };
         exporter.add_cluster(client_certificates.get(cluster));
         for (metric, value) in backups.get(cluster).into_iter().flat_map(|b| b.samples()) {
             exporter.add(metric, &[], value);
@@ -288,11 +270,7 @@ impl<'a> ClusterExporter<'a> {
     /// Adds a sample with these labels, after the label `cluster`.
     fn add(&mut self, metric: Metric, labels: &[(&'static str, &str)], value: i128) {
         let mut all = vec![("cluster", self.cluster.to_owned())];
-        all.extend(
-            labels
-                .iter()
-                .map(|(name, value)| (*name, (*value).to_owned())),
-        );
+        all.extend(labels.iter().map(|(name, value)| (*name, (*value).to_owned())));
         self.samples.insert((metric, all), value);
     }
 
@@ -334,11 +312,7 @@ impl<'a> ClusterExporter<'a> {
             let member = ("member", spec.map_or("", |spec| spec.name.as_str()));
             self.add(
                 Metric::Finding,
-                &[
-                    member,
-                    ("cause", finding.cause.name()),
-                    ("severity", severity.name()),
-                ],
+                &[member, ("cause", finding.cause.name()), ("severity", severity.name())],
                 1,
             );
         }
@@ -379,9 +353,7 @@ impl<'a> ClusterExporter<'a> {
     ) -> Vec<(&'static str, i64)> {
         let pem = |name: &str| {
             let facts = self.view.facts(host)?;
-            facts
-                .certificates
-                .get(&spec.pki_file(&format!("{name}.crt")))
+            facts.certificates.get(&spec.pki_file(&format!("{name}.crt")))
         };
         let leaf = |name| inspect(pem(name)?).ok();
         let (server, peer) = (leaf("server"), leaf("peer"));
@@ -456,8 +428,5 @@ fn to_text(samples: &Samples) -> String {
 }
 
 fn escape_label(value: &str) -> String {
-    value
-        .replace('\\', "\\\\")
-        .replace('"', "\\\"")
-        .replace('\n', "\\n")
+    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }

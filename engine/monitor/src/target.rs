@@ -47,11 +47,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// `etcd`, or `etcd-NAME`: unique, and matched by the usual selector `job=~".*etcd.*"`.
     pub(crate) fn job(&self) -> String {
-        if self.name == "etcd" {
-            self.name.clone()
-        } else {
-            format!("etcd-{}", self.name)
-        }
+        if self.name == "etcd" { self.name.clone() } else { format!("etcd-{}", self.name) }
     }
 }
 
@@ -91,13 +87,8 @@ fn scrape_target(spec: &MemberSpec, notes: &mut Vec<Note>) -> Result<ScrapeTarge
         is_learner: spec.is_learner,
     };
     let client_url = spec.client_url();
-    let client_address = client_url
-        .split_once("://")
-        .map_or("", |(_, address)| address);
-    let metrics_urls = spec
-        .extra
-        .iter()
-        .rfind(|(name, _)| name == "ETCD_LISTEN_METRICS_URLS");
+    let client_address = client_url.split_once("://").map_or("", |(_, address)| address);
+    let metrics_urls = spec.extra.iter().rfind(|(name, _)| name == "ETCD_LISTEN_METRICS_URLS");
     let Some((_, urls)) = metrics_urls else {
         return Ok(target(spec.scheme, client_address.to_owned()));
     };
@@ -112,10 +103,7 @@ fn scrape_target(spec: &MemberSpec, notes: &mut Vec<Note>) -> Result<ScrapeTarge
             Listening::Loopback => {}
         }
     }
-    notes.push(Note::MetricsOnLoopback {
-        host: spec.host.clone(),
-        url: client_url.clone(),
-    });
+    notes.push(Note::MetricsOnLoopback { host: spec.host.clone(), url: client_url.clone() });
     Ok(target(spec.scheme, client_address.to_owned()))
 }
 
@@ -157,9 +145,5 @@ fn parse_url(url: &str) -> Option<(Scheme, &str, u16)> {
 }
 
 fn host_port(host: &str, port: u16) -> String {
-    if host.contains(':') {
-        format!("[{host}]:{port}")
-    } else {
-        format!("{host}:{port}")
-    }
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

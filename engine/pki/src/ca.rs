@@ -88,9 +88,7 @@ impl Leaf {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if self.usage.is_server() {
-            params
-                .extended_key_usages
-                .insert(0, ExtendedKeyUsagePurpose::ServerAuth);
+            params.extended_key_usages.insert(0, ExtendedKeyUsagePurpose::ServerAuth);
         }
         Ok(params)
     }

@@ -25,9 +25,7 @@ pub(crate) enum Purpose {
 pub(crate) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, CertificateFault> {
     match X509Certificate::from_der(der) {
         Ok(([], certificate)) => Ok(certificate),
-        Ok(_) => Err(CertificateFault::Malformed(
-            "data follows the certificate".to_owned(),
-        )),
+        Ok(_) => Err(CertificateFault::Malformed("data follows the certificate".to_owned())),
         Err(error) => Err(CertificateFault::Malformed(printable(&error.to_string()))),
     }
 }
@@ -97,21 +95,14 @@ impl<'a> Search<'a> {
             return Err(Some(of_issuer(CertificateFault::UnusableKey)));
         }
         // The right name with a wrong signature means another CA of the same name.
-        if !chain
-            .last()
-            .is_some_and(|child| is_signed_by(child, issuer))
-        {
+        if !chain.last().is_some_and(|child| is_signed_by(child, issuer)) {
             return Err(None);
         }
         check_alone(issuer, self.now)
             .and_then(|()| check_issuer(issuer, chain, is_root))
             .map_err(of_issuer)?;
         let chain = [chain, &[issuer]].concat();
-        if is_root {
-            Ok(self.check_purpose(&chain)?)
-        } else {
-            self.extend(&chain)
-        }
+        if is_root { Ok(self.check_purpose(&chain)?) } else { self.extend(&chain) }
     }
 
     /// Every certificate of a chain that names its purposes must name this one.
@@ -223,11 +214,7 @@ fn check_issuer(
         }
     }
     // Go ignores the policies of a root.
-    if is_root {
-        chain.iter().try_for_each(|below| check_policies(below))
-    } else {
-        Ok(())
-    }
+    if is_root { chain.iter().try_for_each(|below| check_policies(below)) } else { Ok(()) }
 }
 
 /// Policies can invalidate a chain in only these two ways.
@@ -236,22 +223,13 @@ fn check_policies(certificate: &X509Certificate<'_>) -> Result<(), CertificateFa
     let restricts = |extension: &ParsedExtension<'_>| match extension {
         ParsedExtension::PolicyConstraints(policy) => policy.require_explicit_policy.is_some(),
         ParsedExtension::PolicyMappings(all) => all.mappings.iter().any(|mapping| {
-            let policies = [
-                &mapping.issuer_domain_policy,
-                &mapping.subject_domain_policy,
-            ];
+            let policies = [&mapping.issuer_domain_policy, &mapping.subject_domain_policy];
             policies.iter().any(|oid| oid.to_id_string() == ANY_POLICY)
         }),
         _ => false,
     };
-    if certificate
-        .extensions()
-        .iter()
-        .any(|e| restricts(e.parsed_extension()))
-    {
-        return Err(refused(
-            "a certificate below it requires policies, which runbook can't check",
-        ));
+    if certificate.extensions().iter().any(|e| restricts(e.parsed_extension())) {
+        return Err(refused("a certificate below it requires policies, which runbook can't check"));
     }
     Ok(())
 }

@@ -41,10 +41,7 @@ pub enum CertificateFault {
     },
     /// Subject alternative names are missing.
     #[error("is not valid for {}: it names {}", Names(missing), Names(present))]
-    WrongName {
-        missing: Vec<String>,
-        present: Vec<String>,
-    },
+    WrongName { missing: Vec<String>, present: Vec<String> },
     /// No chain to the CA.
     #[error("was not issued by the CA `{ca}`: its issuer is `{issuer}`")]
     UnknownIssuer {

@@ -49,10 +49,7 @@ pub struct CertificateInfo {
 
 impl CertificateInfo {
     pub fn names(self) -> CertificateNames {
-        CertificateNames {
-            common_name: self.common_name,
-            sans: self.sans,
-        }
+        CertificateNames { common_name: self.common_name, sans: self.sans }
     }
 }
 
@@ -74,8 +71,7 @@ pub fn inspect_all(pem: &str) -> Vec<CertificateInfo> {
 pub fn file_not_after(pem: &str) -> Option<i64> {
     let infos = inspect_all(pem);
     let leaf = infos.iter().find(|info| !info.is_ca);
-    leaf.or_else(|| infos.iter().max_by_key(|info| info.not_after))
-        .map(|info| info.not_after)
+    leaf.or_else(|| infos.iter().max_by_key(|info| info.not_after)).map(|info| info.not_after)
 }
 
 /// Reads one certificate from DER.
@@ -118,9 +114,7 @@ pub fn is_issued_by(pem: &str, ca_pem: &str) -> bool {
         return false;
     };
     let is_signed = |cert: &[u8], ca: &[u8]| matches!((parse(cert), parse(ca)), (Ok(cert), Ok(ca)) if is_signed_by(&cert, &ca));
-    chain
-        .iter()
-        .any(|cert| cas.iter().any(|ca| is_signed(cert, ca)))
+    chain.iter().any(|cert| cas.iter().any(|ca| is_signed(cert, ca)))
 }
 
 /// The names that a certificate should have, but doesn't. Addresses are compared as addresses, DNS
@@ -174,12 +168,7 @@ fn usages(cert: &X509Certificate<'_>) -> Vec<String> {
             (usage.time_stamping, "timeStamping"),
             (usage.ocsp_signing, "OCSPSigning"),
         ];
-        found.extend(
-            known
-                .iter()
-                .filter(|(set, _)| *set)
-                .map(|(_, n)| (*n).to_owned()),
-        );
+        found.extend(known.iter().filter(|(set, _)| *set).map(|(_, n)| (*n).to_owned()));
         found.extend(usage.other.iter().map(ToString::to_string));
     }
     found
@@ -187,7 +176,5 @@ fn usages(cert: &X509Certificate<'_>) -> Vec<String> {
 
 /// Certificates are untrusted text: control characters must never reach a terminal.
 pub(crate) fn printable(text: &str) -> String {
-    text.chars()
-        .map(|c| if c.is_control() { '\u{fffd}' } else { c })
-        .collect()
+    text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
 }

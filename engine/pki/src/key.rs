@@ -39,10 +39,7 @@ impl PrivateKey {
             .iter()
             .find_map(|der| KeyPair::try_from(der.as_slice()).ok())
             .ok_or(CertificateFault::UncertifiableKey)?;
-        Ok(Self {
-            pair,
-            pem: SecretString::from(pem),
-        })
+        Ok(Self { pair, pem: SecretString::from(pem) })
     }
 
     /// The key as PEM. Write it only to a file with mode 0600.

@@ -20,9 +20,7 @@ pub struct Pair {
 
 impl Layout {
     pub fn new(dir: impl AsRef<Path>) -> Self {
-        Self {
-            dir: dir.as_ref().to_owned(),
-        }
+        Self { dir: dir.as_ref().to_owned() }
     }
 
     pub fn dir(&self) -> &Path {
@@ -39,10 +37,7 @@ impl Layout {
             }
         };
         let Pair { cert, key } = pair(&self.dir, "ca");
-        Pair {
-            cert: choose(cert, "ca.pem"),
-            key: choose(key, "ca-key.pem"),
-        }
+        Pair { cert: choose(cert, "ca.pem"), key: choose(key, "ca-key.pem") }
     }
 
     /// The file with this usual name, such as `ca.key`.
@@ -95,8 +90,5 @@ impl Layout {
 }
 
 fn pair(dir: &Path, stem: &str) -> Pair {
-    Pair {
-        cert: dir.join(format!("{stem}.crt")),
-        key: dir.join(format!("{stem}.key")),
-    }
+    Pair { cert: dir.join(format!("{stem}.crt")), key: dir.join(format!("{stem}.key")) }
 }

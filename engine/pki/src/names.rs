@@ -30,10 +30,7 @@ pub(crate) fn check_name(
     if alternative_names(certificate).iter().any(matches) {
         return Ok(());
     }
-    Err(CertificateFault::WrongName {
-        missing: vec![host.to_owned()],
-        present: sans(certificate),
-    })
+    Err(CertificateFault::WrongName { missing: vec![host.to_owned()], present: sans(certificate) })
 }
 
 /// A `*` stands for exactly one label, and only for the first.
@@ -53,24 +50,13 @@ pub(crate) fn check_constraints(
     is_critical: bool,
     certificate: &X509Certificate<'_>,
 ) -> Result<(), CertificateFault> {
-    let permitted = constraints
-        .permitted_subtrees
-        .as_deref()
-        .unwrap_or_default();
+    let permitted = constraints.permitted_subtrees.as_deref().unwrap_or_default();
     let excluded = constraints.excluded_subtrees.as_deref().unwrap_or_default();
     let refused = |why: String| Err(CertificateFault::Refused(why));
-    if is_critical
-        && !permitted
-            .iter()
-            .chain(excluded)
-            .all(|tree| is_known(&tree.base))
-    {
+    if is_critical && !permitted.iter().chain(excluded).all(|tree| is_known(&tree.base)) {
         return refused("it constrains a kind of name that etcd can't check".to_owned());
     }
-    for name in alternative_names(certificate)
-        .iter()
-        .filter(|name| is_known(name))
-    {
+    for name in alternative_names(certificate).iter().filter(|name| is_known(name)) {
         let is_same_kind =
             |tree: &&GeneralSubtree<'_>| discriminant(&tree.base) == discriminant(name);
         let mut permitted = permitted.iter().filter(is_same_kind).peekable();

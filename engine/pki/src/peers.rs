@@ -8,9 +8,7 @@ use crate::trust::{Trust, certificates};
 
 /// None if the certificate is accepted, or has only expired.
 pub fn peer_refusal(check: &PeerCheck<'_>, now: i64) -> Option<RefusedCertificate> {
-    let fault = verify(check, now)
-        .err()
-        .filter(|fault| !fault.is_expired())?;
+    let fault = verify(check, now).err().filter(|fault| !fault.is_expired())?;
     Some(RefusedCertificate {
         verifier: check.verifier.clone(),
         owner: check.owner.clone(),

@@ -108,8 +108,7 @@ impl<'a> PublicKey<'a> {
             ($curve:ident) => {{
                 let key = $curve::ecdsa::VerifyingKey::from_sec1_bytes(self.bytes).ok()?;
                 let signature = $curve::ecdsa::Signature::from_der(signature).ok()?;
-                key.verify_prehash(&ecdsa_hash(scheme, message)?, &signature)
-                    .ok()
+                key.verify_prehash(&ecdsa_hash(scheme, message)?, &signature).ok()
             }};
         }
         match self.kind {
@@ -175,11 +174,7 @@ pub(crate) fn is_signed_by(child: &X509Certificate<'_>, issuer: &X509Certificate
     else {
         return false;
     };
-    key.verifies(
-        scheme,
-        child.tbs_certificate.as_ref(),
-        &child.signature_value.data,
-    )
+    key.verifies(scheme, child.tbs_certificate.as_ref(), &child.signature_value.data)
 }
 
 /// Whether the key of a certificate (DER) signed a message of a TLS handshake.

@@ -26,10 +26,7 @@ impl Signer {
                 params.key_identifier_method = KeyIdMethod::PreSpecified(id.0.to_vec());
             }
         }
-        Self {
-            issuer: Issuer::new(params, key),
-            name: ca.subject().as_raw().to_vec(),
-        }
+        Self { issuer: Issuer::new(params, key), name: ca.subject().as_raw().to_vec() }
     }
 
     /// Returns the certificate as PEM.
@@ -38,9 +35,7 @@ impl Signer {
         params: &CertificateParams,
         key: &PrivateKey,
     ) -> Result<String, CertificateFault> {
-        let draft = params
-            .signed_by(key.pair(), &self.issuer)
-            .map_err(refused)?;
+        let draft = params.signed_by(key.pair(), &self.issuer).map_err(refused)?;
         let mut parts = fields(draft.der())?;
         // RFC 5280, section 4.1: a certificate is its content, an algorithm and a signature. The
         // issuer is the fourth field of the content.
@@ -51,18 +46,13 @@ impl Signer {
         parts[2] =
             yasna::construct_der(|der| der.write_bitvec_bytes(&signature, signature.len() * 8));
         let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
-        Ok(pem::encode_config(
-            &Pem::new("CERTIFICATE", sequence(&parts)),
-            config,
-        ))
+        Ok(pem::encode_config(&Pem::new("CERTIFICATE", sequence(&parts)), config))
     }
 }
 
 fn fields(sequence: &[u8]) -> Result<Vec<Vec<u8>>, CertificateFault> {
-    yasna::parse_der(sequence, |der| {
-        der.collect_sequence_of(|field| field.read_der())
-    })
-    .map_err(|error| CertificateFault::Malformed(error.to_string()))
+    yasna::parse_der(sequence, |der| der.collect_sequence_of(|field| field.read_der()))
+        .map_err(|error| CertificateFault::Malformed(error.to_string()))
 }
 
 fn sequence(fields: &[Vec<u8>]) -> Vec<u8> {

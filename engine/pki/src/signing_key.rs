@@ -49,11 +49,8 @@ impl SigningKey {
     /// A key belongs to a certificate if the certificate verifies what the key signs.
     fn matching(certificate: &X509Certificate<'_>, secret: Secret) -> Option<Self> {
         let public = PublicKey::of(certificate)?;
-        let key = Self {
-            kind: public.kind,
-            public: public.bytes.to_vec(),
-            secret: Arc::new(secret),
-        };
+        let key =
+            Self { kind: public.kind, public: public.bytes.to_vec(), secret: Arc::new(secret) };
         let (scheme, message) = (key.schemes()[0], b"does this key match?");
         let signature = key.sign_with(scheme, message)?;
         public.verifies(scheme, message, &signature).then_some(key)
@@ -84,9 +81,9 @@ impl SigningKey {
             (Secret::Rsa(key), Scheme::RSA_PSS_SHA256) => {
                 key.pss_sign_with_rng::<Sha256, _>(random, message).ok()
             }
-            (Secret::Rsa(key), Scheme::RSA_PKCS1_SHA256) => key
-                .pkcs1v15_sign_with_rng::<Sha256, _>(random, message)
-                .ok(),
+            (Secret::Rsa(key), Scheme::RSA_PKCS1_SHA256) => {
+                key.pkcs1v15_sign_with_rng::<Sha256, _>(random, message).ok()
+            }
             (Secret::Rsa(_), _) => None,
         }
     }
@@ -95,14 +92,10 @@ impl SigningKey {
     /// hash of its signature, not the curve.
     fn issuing_algorithm(&self) -> (Scheme, &'static rcgen::SignatureAlgorithm) {
         match self.kind {
-            KeyKind::P256 => (
-                Scheme::ECDSA_NISTP256_SHA256,
-                &rcgen::PKCS_ECDSA_P256_SHA256,
-            ),
-            KeyKind::P384 | KeyKind::P521 => (
-                Scheme::ECDSA_NISTP384_SHA384,
-                &rcgen::PKCS_ECDSA_P384_SHA384,
-            ),
+            KeyKind::P256 => (Scheme::ECDSA_NISTP256_SHA256, &rcgen::PKCS_ECDSA_P256_SHA256),
+            KeyKind::P384 | KeyKind::P521 => {
+                (Scheme::ECDSA_NISTP384_SHA384, &rcgen::PKCS_ECDSA_P384_SHA384)
+            }
             KeyKind::Ed25519 => (Scheme::ED25519, &rcgen::PKCS_ED25519),
             KeyKind::Rsa => (Scheme::RSA_PKCS1_SHA256, &rcgen::PKCS_RSA_SHA256),
         }

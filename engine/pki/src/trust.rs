@@ -37,32 +37,23 @@ impl Trust {
     pub fn from_pem(pem: &str) -> Result<Self, CertificateFault> {
         let roots = certificates(pem)?;
         let infos = roots.iter().map(|der| inspect_der(der));
-        Ok(Self {
-            ca_certificates: infos.collect::<Result<_, _>>()?,
-            roots,
-            is_pinned: false,
-        })
+        Ok(Self { ca_certificates: infos.collect::<Result<_, _>>()?, roots, is_pinned: false })
     }
 
     /// Accepts a server with exactly this certificate, whatever its names and dates.
     #[must_use]
     pub fn pinned(self) -> Self {
-        Self {
-            is_pinned: true,
-            ..self
-        }
+        Self { is_pinned: true, ..self }
     }
 
     /// Skips malformed blocks, as Go does. None if no certificate is left.
     pub(crate) fn from_readable_blocks(pem: &str) -> Option<Self> {
         let blocks = pem.split_inclusive("-----END CERTIFICATE-----");
-        blocks
-            .filter_map(|block| Self::from_pem(block).ok())
-            .reduce(|mut all, next| {
-                all.roots.extend(next.roots);
-                all.ca_certificates.extend(next.ca_certificates);
-                all
-            })
+        blocks.filter_map(|block| Self::from_pem(block).ok()).reduce(|mut all, next| {
+            all.roots.extend(next.roots);
+            all.ca_certificates.extend(next.ca_certificates);
+            all
+        })
     }
 
     /// The certificates in the CA file.
@@ -72,11 +63,7 @@ impl Trust {
 
     /// The CAs' subjects, for messages.
     pub fn subject(&self) -> String {
-        let subjects: Vec<_> = self
-            .ca_certificates
-            .iter()
-            .map(|ca| ca.subject.as_str())
-            .collect();
+        let subjects: Vec<_> = self.ca_certificates.iter().map(|ca| ca.subject.as_str()).collect();
         subjects.join("`, `")
     }
 

@@ -151,11 +151,7 @@ pub enum PlanErrorKind {
     SeveralClusters { clusters: String },
     /// A verb or a guard that needs more of a pod than etcd's API.
     #[error("this runbook can't work on `{pod}`, which is a pod: `{word}` needs a host")]
-    NeedsHost {
-        word: &'static str,
-        pod: String,
-        help: String,
-    },
+    NeedsHost { word: &'static str, pod: String, help: String },
     /// A value that would mean something else where it is inserted.
     #[error("{what} of {host} {why}: {value}")]
     UnsafeValue {
@@ -199,11 +195,7 @@ pub enum PlanErrorKind {
     },
     /// A program whose output can't be used.
     #[error("on `{host}`, the program {problem}")]
-    Output {
-        host: String,
-        problem: String,
-        help: String,
-    },
+    Output { host: String, problem: String, help: String },
     /// A value that a program wouldn't get as it is.
     #[error("the value {problem}")]
     ProgramValue { problem: String, help: String },
@@ -283,12 +275,7 @@ pub enum PlanErrorKind {
     Outdated { why: String, help: String },
     /// The condition after a `where` is unknown for a host, or `lost` is for a member.
     #[error("can't tell whether `{selector}` selects `{host}`: {why}")]
-    UnknownSelection {
-        selector: &'static str,
-        host: String,
-        why: String,
-        help: String,
-    },
+    UnknownSelection { selector: &'static str, host: String, why: String, help: String },
     /// An expression without a value.
     #[error("{why}")]
     Expression { why: String },
@@ -401,26 +388,15 @@ impl PlanErrorKind {
             PlanErrorKind::NoPackage { update, .. } => format!(
                 "add a package source that has it, and run `{update}` there; or use release archives: `etcd_install=archive`"
             ),
-            PlanErrorKind::UnknownHost {
-                suggestion: None,
-                known,
-                ..
-            } => format!(
-                "{}; add a new host to the inventory first",
-                suggest(None, known)
-            ),
-            PlanErrorKind::UnknownArgument {
-                suggestion, known, ..
+            PlanErrorKind::UnknownHost { suggestion: None, known, .. } => {
+                format!("{}; add a new host to the inventory first", suggest(None, known))
             }
-            | PlanErrorKind::UnknownGroup {
-                suggestion, known, ..
+            PlanErrorKind::UnknownArgument { suggestion, known, .. }
+            | PlanErrorKind::UnknownGroup { suggestion, known, .. }
+            | PlanErrorKind::UnknownHost { suggestion, known, .. }
+            | PlanErrorKind::UnknownOverride { suggestion, known, .. } => {
+                suggest(suggestion.as_deref(), known)
             }
-            | PlanErrorKind::UnknownHost {
-                suggestion, known, ..
-            }
-            | PlanErrorKind::UnknownOverride {
-                suggestion, known, ..
-            } => suggest(suggestion.as_deref(), known),
             PlanErrorKind::Backup { help, .. }
             | PlanErrorKind::Verb { help, .. }
             | PlanErrorKind::Fault { help, .. }
@@ -428,26 +404,14 @@ impl PlanErrorKind {
             | PlanErrorKind::AlreadyRestored { help, .. }
             | PlanErrorKind::UnknownSelection { help, .. }
             | PlanErrorKind::NeedsHost { help, .. } => help.clone(),
-            PlanErrorKind::NotInGroup {
-                parameter,
-                group,
-                known,
-                ..
-            } => format!(
+            PlanErrorKind::NotInGroup { parameter, group, known, .. } => format!(
                 "use `-e {parameter}=NAME` with one of {known}, or add the host to the inventory group `{group}`"
             ),
             PlanErrorKind::MissingParameter { doc, example, .. } if doc.is_empty() => {
                 format!("set it with {example}")
             }
-            PlanErrorKind::MissingParameter {
-                doc,
-                example,
-                vault,
-                ..
-            } => {
-                let vault = vault
-                    .iter()
-                    .map(|vault| format!(". It may be in a vault: {vault}"));
+            PlanErrorKind::MissingParameter { doc, example, vault, .. } => {
+                let vault = vault.iter().map(|vault| format!(". It may be in a vault: {vault}"));
                 format!("{doc}. Set it with {example}{}", String::from_iter(vault))
             }
             PlanErrorKind::GroupsDisagree { name, .. } => {
@@ -472,9 +436,9 @@ impl PlanErrorKind {
                 "let the inventory install etcd {wanted}: `etcd_install=package`, or `archive` with `etcd_archive` and \
                  `etcd_archive_sha256`"
             ),
-            PlanErrorKind::NoArchive {
-                version, processor, ..
-            } => how_to_download(*version, processor),
+            PlanErrorKind::NoArchive { version, processor, .. } => {
+                how_to_download(*version, processor)
+            }
             _ => return self.advice().map(str::to_owned),
         })
     }
@@ -552,12 +516,7 @@ impl PlanError {
             .and_then(|span| runbook.sources().get(span.source))
             .filter(|source| !source.name.starts_with(EMBEDDED))
             .map(|s| NamedSource::new(&s.name, s.text.clone()));
-        Self {
-            kind: *problem.kind,
-            source,
-            span: problem.span,
-            offer: problem.offer,
-        }
+        Self { kind: *problem.kind, source, span: problem.span, offer: problem.offer }
     }
 
     pub fn offer(&self) -> Option<&Offer> {
@@ -599,9 +558,7 @@ impl Diagnostic for PlanError {
         if let PlanErrorKind::Inventory(problem) = &self.kind {
             return problem.help();
         }
-        let offer = self
-            .offer()
-            .map(|offer| format!("{offer} may work instead"));
+        let offer = self.offer().map(|offer| format!("{offer} may work instead"));
         let parts: Vec<_> = self.kind.help().into_iter().chain(offer).collect();
         (!parts.is_empty()).then(|| Box::new(parts.join("; ")) as Box<dyn fmt::Display>)
     }
@@ -635,11 +592,7 @@ pub(crate) fn quoted(text: &str) -> String {
 }
 
 fn escape(c: char) -> Vec<char> {
-    if c.is_control() || is_bidi_control(c) {
-        c.escape_default().collect()
-    } else {
-        vec![c]
-    }
+    if c.is_control() || is_bidi_control(c) { c.escape_default().collect() } else { vec![c] }
 }
 
 const fn is_bidi_control(c: char) -> bool {
@@ -676,11 +629,7 @@ pub(crate) fn replace_files() -> Offer {
 
 /// Converts a span to the plan's format.
 pub(crate) const fn to_place(span: Span) -> runbook_model::plan::Place {
-    runbook_model::plan::Place {
-        source: span.source,
-        start: span.start,
-        end: span.end,
-    }
+    runbook_model::plan::Place { source: span.source, start: span.start, end: span.end }
 }
 
 fn suggest(suggestion: Option<&str>, known: &[String]) -> String {

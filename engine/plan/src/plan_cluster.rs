@@ -78,15 +78,9 @@ pub async fn plan_cluster<O: Observer>(
     let mut inventory = Cow::Borrowed(request.inventory);
     let mut watched = observer.watched_hosts();
     loop {
-        let request = Request {
-            inventory: &inventory,
-            ..*request
-        };
+        let request = Request { inventory: &inventory, ..*request };
         let prepared = prepare_watching(&request, &watched).map_err(PlanningError::Request)?;
-        debug!(
-            runbook = request.checked.name(),
-            "planning: observing the hosts"
-        );
+        debug!(runbook = request.checked.name(), "planning: observing the hosts");
         let view = observer.observe(&prepared).await;
         let view = view.map_err(PlanningError::Observer)?;
         if let Some(members) = observer.discover(&view).await {
@@ -94,13 +88,9 @@ pub async fn plan_cluster<O: Observer>(
             inventory.to_mut().set_installed_members(members);
             continue;
         }
-        let missing = view
-            .snapshots
-            .iter()
-            .filter(|(_, facts)| facts.sha256.is_empty());
-        let late: Vec<_> = missing
-            .filter_map(|(path, _)| prepared.fetched_too_late(path))
-            .collect();
+        let missing = view.snapshots.iter().filter(|(_, facts)| facts.sha256.is_empty());
+        let late: Vec<_> =
+            missing.filter_map(|(path, _)| prepared.fetched_too_late(path)).collect();
         if !late.is_empty() {
             return Err(PlanningError::Request(late));
         }
@@ -124,10 +114,7 @@ pub async fn plan_cluster<O: Observer>(
         if watched.is_empty() && prepared.members().is_empty() {
             watched = hosts_with_exposed_etcd(&prepared, &plan, &view);
             if !watched.is_empty() {
-                debug!(
-                    ?watched,
-                    "planning again: the plan concerns etcd on these hosts"
-                );
+                debug!(?watched, "planning again: the plan concerns etcd on these hosts");
                 continue;
             }
         }

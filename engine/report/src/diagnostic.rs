@@ -38,18 +38,13 @@ fn cut(text: &str, limit: usize) -> String {
         return text.to_owned();
     }
     let start = String::from_iter(text.chars().take(limit / 10));
-    let end = text
-        .char_indices()
-        .nth_back(limit / 10)
-        .map_or(0, |(at, _)| at);
+    let end = text.char_indices().nth_back(limit / 10).map_or(0, |(at, _)| at);
     format!("{start}…{}", &text[end..])
 }
 
 fn shorten(text: impl Display) -> String {
     let text = cut(&text.to_string(), TEXT_LIMIT);
-    text.split_inclusive([' ', '\n'])
-        .map(|word| cut(word, LINE_LIMIT))
-        .collect()
+    text.split_inclusive([' ', '\n']).map(|word| cut(word, LINE_LIMIT)).collect()
 }
 
 /// `FILE:LINE:COLUMN`, if the lines around a label would bury the message.
@@ -60,12 +55,9 @@ fn place_if_too_long(source: &dyn SourceCode, label: &LabeledSpan) -> Option<Str
         return None;
     }
     Some(match source.read_span(label.inner(), 0, 0) {
-        Ok(at) => format!(
-            "{}:{}:{}",
-            at.name().unwrap_or("the input"),
-            at.line() + 1,
-            at.column() + 1
-        ),
+        Ok(at) => {
+            format!("{}:{}:{}", at.name().unwrap_or("the input"), at.line() + 1, at.column() + 1)
+        }
         Err(_) => "the input".to_owned(),
     })
 }
@@ -85,14 +77,9 @@ impl<'a> Shortened<'a> {
         for label in &mut labels {
             label.set_label(label.label().map(shorten));
         }
-        if let Some(place) = labels
-            .iter()
-            .find_map(|label| place_if_too_long(source?, label))
-        {
-            let notes = labels
-                .iter()
-                .filter_map(LabeledSpan::label)
-                .map(|note| format!(" ({note})"));
+        if let Some(place) = labels.iter().find_map(|label| place_if_too_long(source?, label)) {
+            let notes =
+                labels.iter().filter_map(LabeledSpan::label).map(|note| format!(" ({note})"));
             message = format!("{place}: {message}{}", String::from_iter(notes));
             labels.clear();
         }
@@ -146,8 +133,6 @@ impl Diagnostic for Shortened<'_> {
     }
 
     fn related<'a>(&'a self) -> Option<Box<dyn Iterator<Item = &'a dyn Diagnostic> + 'a>> {
-        Some(Box::new(
-            self.related.iter().map(|other| other as &dyn Diagnostic),
-        ))
+        Some(Box::new(self.related.iter().map(|other| other as &dyn Diagnostic)))
     }
 }

@@ -89,9 +89,7 @@ pub fn rehearsal_times(records: &[Record]) -> Option<RehearsalTimes> {
     let checks_ms = checks_ms(records);
     let sum = phases.iter().map(|p| p.counts_ms).sum::<u64>() + checks_ms;
     // For a resumed run, the time of the interrupted step is unknown.
-    let sessions = records
-        .iter()
-        .filter(|r| matches!(r.event, Event::Locked { .. }));
+    let sessions = records.iter().filter(|r| matches!(r.event, Event::Locked { .. }));
     let no_estimate = if !done {
         Some("the rehearsal didn't finish".to_owned())
     } else if sessions.count() > 1 {
@@ -119,9 +117,8 @@ fn rehearsed_outage(
     phases: &[RehearsalPhase],
     records: &[Record],
 ) -> Option<RehearsedOutage> {
-    let down = phases
-        .iter()
-        .filter(|phase| matches!(phase.kind, PhaseKind::Restore | PhaseKind::Start));
+    let down =
+        phases.iter().filter(|phase| matches!(phase.kind, PhaseKind::Restore | PhaseKind::Start));
     let sizes = plan.actions().filter_map(|planned| match planned.action {
         Action::Upload { size, .. } => size,
         _ => None,
@@ -183,33 +180,23 @@ fn phase(step: &PlanStep, tracker: &Tracker) -> Option<RehearsalPhase> {
     } else {
         hosts_ms.values().copied().max().unwrap_or(0)
     };
-    Some(RehearsalPhase {
-        kind,
-        title: step.title.clone(),
-        hosts_ms,
-        counts_ms,
-        one_by_one,
-    })
+    Some(RehearsalPhase { kind, title: step.title.clone(), hosts_ms, counts_ms, one_by_one })
 }
 
 fn unmeasured_step(step: &PlanStep) -> Option<UnmeasuredStep> {
     let does = step.not_rehearsed()?;
-    Some(UnmeasuredStep {
-        title: step.title.clone(),
-        does: does.to_owned(),
-    })
+    Some(UnmeasuredStep { title: step.title.clone(), does: does.to_owned() })
 }
 
 fn describe_comparison(plan: &Plan) -> Option<String> {
     let mut actions = plan.steps().flat_map(|s| &s.work).flat_map(|w| &w.actions);
     actions.find_map(|planned| match &planned.action {
-        Action::RehearseMember {
-            part: Rehearsal::ReadBack { revision, keys, .. },
-            ..
-        } => Some(match keys {
-            Some(keys) => format!("revision {revision}, {}", counted(*keys, "key")),
-            None => format!("revision {revision} (keys can't be counted without a password)"),
-        }),
+        Action::RehearseMember { part: Rehearsal::ReadBack { revision, keys, .. }, .. } => {
+            Some(match keys {
+                Some(keys) => format!("revision {revision}, {}", counted(*keys, "key")),
+                None => format!("revision {revision} (keys can't be counted without a password)"),
+            })
+        }
         _ => None,
     })
 }
@@ -238,12 +225,7 @@ pub fn table(times: &RehearsalTimes, style: Style) -> String {
             out += &(wrap(&text, style.width, "    ") + "\n");
         }
     }
-    let members = times
-        .phases
-        .iter()
-        .map(|p| p.hosts_ms.len())
-        .max()
-        .unwrap_or(0);
+    let members = times.phases.iter().map(|p| p.hosts_ms.len()).max().unwrap_or(0);
     if members > 1 {
         let text = format!(
             "  Not included: electing a leader among {members} members, and the time applications need to recover."
@@ -276,11 +258,7 @@ fn phase_table(times: &RehearsalTimes, style: Style) -> String {
             let took = phase.hosts_ms.get(*host);
             row.push(took.map_or_else(|| "-".to_owned(), |ms| rounded_duration(*ms)));
         }
-        let how = if phase.one_by_one {
-            " (one by one)"
-        } else {
-            ""
-        };
+        let how = if phase.one_by_one { " (one by one)" } else { "" };
         let counts = if phase.hosts_ms.is_empty() {
             "-".to_owned()
         } else {

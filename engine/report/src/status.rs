@@ -34,19 +34,12 @@ use crate::text::escape;
 
 /// The table of members.
 pub fn table(view: &View, style: Style) -> String {
-    let rows: Vec<Vec<String>> = view
-        .cluster
-        .members
-        .iter()
-        .map(|(host, probe)| row(host, probe, view))
-        .collect();
+    let rows: Vec<Vec<String>> =
+        view.cluster.members.iter().map(|(host, probe)| row(host, probe, view)).collect();
     let mut hidden: Vec<usize> = Vec::new();
     let mut out = draw_table(&rows, &hidden);
     for column in HIDDEN_FIRST {
-        if out
-            .lines()
-            .all(|line| console::measure_text_width(line) <= style.width)
-        {
+        if out.lines().all(|line| console::measure_text_width(line) <= style.width) {
             break;
         }
         hidden.push(column);
@@ -60,10 +53,7 @@ pub fn table(view: &View, style: Style) -> String {
 pub(crate) fn side_notes(view: &View, has_room: bool) -> Vec<Entry> {
     let mut notes = Vec::new();
     if view.is_empty_cluster() {
-        notes.push(Entry::new(
-            Tone::Plain,
-            "the cluster is empty: it has no keys",
-        ));
+        notes.push(Entry::new(Tone::Plain, "the cluster is empty: it has no keys"));
     }
     if has_room {
         notes.extend(pods::states(view));
@@ -80,18 +70,10 @@ pub(crate) fn side_notes(view: &View, has_room: bool) -> Vec<Entry> {
 /// The old data directories, where space is short.
 pub(crate) fn old_data(view: &View) -> Option<Entry> {
     let hosts = kept::crowded_hosts(view);
-    let disk_of = |host| {
-        Some((
-            host,
-            view.facts(host)?.disks.get(&view.specs[host].data_dir)?,
-        ))
-    };
+    let disk_of = |host| Some((host, view.facts(host)?.disks.get(&view.specs[host].data_dir)?));
     let disks: Vec<_> = hosts.iter().copied().filter_map(disk_of).collect();
     let least = disks.iter().map(|(_, disk)| disk.available).min()?;
-    let mounts: Vec<_> = disks
-        .iter()
-        .map(|(host, disk)| (*host, &*disk.mount))
-        .collect();
+    let mounts: Vec<_> = disks.iter().map(|(host, disk)| (*host, &*disk.mount)).collect();
     let text = format!(
         "warning: space is short on {} ({} free)",
         crate::plan::host_list(&hosts),
@@ -163,10 +145,7 @@ fn row(host: &HostName, probe: &MemberProbe, view: &View) -> Vec<String> {
             escape(&s.version),
             bytes(s.db_size.unsigned_abs()),
             bytes(s.db_size_in_use.unsigned_abs()),
-            format!(
-                "{}%",
-                s.db_size.unsigned_abs().saturating_mul(100) / quota(host, view).max(1)
-            ),
+            format!("{}%", s.db_size.unsigned_abs().saturating_mul(100) / quota(host, view).max(1)),
             s.revision.to_string(),
             lag(s, view).to_string(),
             certificates::cell(host, view),

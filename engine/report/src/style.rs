@@ -16,10 +16,7 @@ pub struct Style {
 
 impl Style {
     /// No colors, 100 columns: for files, pipes and tests.
-    pub const PLAIN: Style = Style {
-        color: false,
-        width: 100,
-    };
+    pub const PLAIN: Style = Style { color: false, width: 100 };
 
     fn paint(self, ansi: Ansi, text: impl Display) -> String {
         ansi.force_styling(self.color).apply_to(text).to_string()

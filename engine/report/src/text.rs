@@ -44,9 +44,7 @@ pub fn pad(text: &str, width: usize) -> String {
 
 /// Starts every line with `indentation`.
 pub fn indent(text: &str, indentation: &str) -> String {
-    text.lines()
-        .map(|line| format!("{indentation}{line}\n"))
-        .collect()
+    text.lines().map(|line| format!("{indentation}{line}\n")).collect()
 }
 
 /// Stands for a space where no line may break. Unicode reserves it for such internal uses.
@@ -64,10 +62,7 @@ pub(crate) fn join_commands(text: &str) -> String {
 
 fn join_commands_in_line(line: &str) -> String {
     let join = |command: &str| command.replace(' ', JOINING_SPACE);
-    for (at, _) in FINAL_COMMANDS
-        .iter()
-        .flat_map(|start| line.match_indices(start))
-    {
+    for (at, _) in FINAL_COMMANDS.iter().flat_map(|start| line.match_indices(start)) {
         // A sentence about runbook has neither options nor the name of a file.
         let (sentence, command) = line.split_at(at + ": ".len());
         if (command.contains(" -") || command.contains(".etcdrb")) && !command.contains('`') {
@@ -154,36 +149,18 @@ mod tests {
 
     #[test]
     fn wraps_at_spaces_by_columns() {
-        assert_eq!(
-            wrap("  ~ write 日本 abc", 12, "    "),
-            "  ~ write\n    日本 abc"
-        );
-        assert_eq!(
-            wrap("averyverylongword b", 5, "  "),
-            "averyverylongword\n  b"
-        );
+        assert_eq!(wrap("  ~ write 日本 abc", 12, "    "), "  ~ write\n    日本 abc");
+        assert_eq!(wrap("averyverylongword b", 5, "  "), "averyverylongword\n  b");
         assert_eq!(wrap("short", 80, "  "), "short");
-        assert_eq!(
-            wrap("run: kubectl -n a get pods", 9, " "),
-            "run:\n kubectl -n a get pods"
-        );
+        assert_eq!(wrap("run: kubectl -n a get pods", 9, " "), "run:\n kubectl -n a get pods");
     }
 
     #[test]
     fn never_wraps_a_command() {
         for (text, wrapped) in [
-            (
-                "plan again: runbook plan a -o b",
-                "plan again:\nrunbook plan a -o b",
-            ),
-            (
-                "see `runbook status -i a` first",
-                "see\n`runbook status -i a`\nfirst",
-            ),
-            (
-                "sorry: runbook can't do that",
-                "sorry:\nrunbook can't\ndo that",
-            ),
+            ("plan again: runbook plan a -o b", "plan again:\nrunbook plan a -o b"),
+            ("see `runbook status -i a` first", "see\n`runbook status -i a`\nfirst"),
+            ("sorry: runbook can't do that", "sorry:\nrunbook can't\ndo that"),
             ("an odd `runbook has no end", "an odd\n`runbook has\nno end"),
         ] {
             assert_eq!(wrap(text, 13, ""), wrapped);

@@ -22,10 +22,8 @@ pub fn choose(step: &PlanStep, pending: &[HostName], view: &View) -> Batch {
     if pending.is_empty() {
         return Batch::Done;
     }
-    let (leaders, others): (Vec<_>, Vec<_>) = pending
-        .iter()
-        .cloned()
-        .partition(|host| step.leader_last && is_leader(host, view));
+    let (leaders, others): (Vec<_>, Vec<_>) =
+        pending.iter().cloned().partition(|host| step.leader_last && is_leader(host, view));
     // The leader waits until every follower of the step is done.
     let mut ready = if others.is_empty() { leaders } else { others };
     match step.strategy {
@@ -67,10 +65,7 @@ fn quorum_safe(ready: Vec<HostName>, view: &View) -> Batch {
     }
     // Unreachable isn't down: without a known quorum, only members that are proven to be down may
     // be worked on.
-    let down: Vec<_> = idle
-        .into_iter()
-        .filter(|h| is_proven_down(h, view))
-        .collect();
+    let down: Vec<_> = idle.into_iter().filter(|h| is_proven_down(h, view)).collect();
     if down.is_empty() {
         return Batch::Wait(format!(
             "{} of {} voters are known to be healthy, so the cluster may not have quorum",

@@ -42,9 +42,7 @@ impl<'p> Block<'p> {
         hosts: &[HostName],
         state: &RunState,
     ) -> Vec<Self> {
-        let behind = hosts
-            .iter()
-            .flat_map(|host| steps_behind_undo(plan, step, host, state));
+        let behind = hosts.iter().flat_map(|host| steps_behind_undo(plan, step, host, state));
         let behind: Vec<_> = behind.collect();
         if behind.is_empty() {
             return Vec::new();

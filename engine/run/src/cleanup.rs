@@ -13,20 +13,10 @@ pub fn due_cleanups<'p>(plan: &'p Plan, state: &RunState) -> Vec<&'p PlanStep> {
         attempts.any(|work| work.may_have_changed() || work.phase() != WorkPhase::NotStarted)
     };
     let is_due = |step: &&PlanStep| {
-        let from = step
-            .role
-            .cleans_up_from
-            .unwrap_or(usize::MAX)
-            .min(step.number);
+        let from = step.role.cleans_up_from.unwrap_or(usize::MAX).min(step.number);
         step.skipped.is_none()
-            && !state
-                .steps
-                .get(&step.number)
-                .is_some_and(StepState::has_succeeded)
-            && state
-                .steps
-                .range(from..step.number)
-                .any(|(_, step)| has_begun(step))
+            && !state.steps.get(&step.number).is_some_and(StepState::has_succeeded)
+            && state.steps.range(from..step.number).any(|(_, step)| has_begun(step))
     };
     plan.steps().filter(is_due).collect()
 }
@@ -38,31 +28,17 @@ pub(crate) fn steps_to_reopen(plan: &Plan, state: &RunState) -> Vec<usize> {
         .skip_while(|step| step.role.is_cleanup() || step.skipped.is_some())
         .filter(|step| step.role.is_cleanup())
         .map(|step| step.number)
-        .filter(|number| {
-            state
-                .steps
-                .get(number)
-                .is_some_and(|step| !step.is_reopened)
-        });
+        .filter(|number| state.steps.get(number).is_some_and(|step| !step.is_reopened));
     let early: Vec<_> = early.collect();
     let has_run = |cleanup| early.contains(&cleanup) && state.is_passed(cleanup);
-    let taken_back = plan
-        .steps()
-        .filter(|step| step.role.taken_back_by.is_some_and(has_run));
-    taken_back
-        .map(|step| step.number)
-        .chain(early.clone())
-        .collect()
+    let taken_back = plan.steps().filter(|step| step.role.taken_back_by.is_some_and(has_run));
+    taken_back.map(|step| step.number).chain(early.clone()).collect()
 }
 
 /// The numbers of the steps whose own work `resume`, or else `rollback`, may still start.
 pub fn steps_that_may_run(plan: &Plan, state: &RunState, is_rollback: bool) -> Vec<usize> {
     let number = |step: &PlanStep| step.number;
-    let after_failure = plan
-        .failure_steps
-        .iter()
-        .filter(|_| !is_rollback)
-        .map(number);
+    let after_failure = plan.failure_steps.iter().filter(|_| !is_rollback).map(number);
     if is_rollback || state.rollback.is_some() {
         let blocks = Block::around_rollback(plan, state);
         let is_repeated = |block: &Block<'_>, step: &PlanStep| {
@@ -77,18 +53,11 @@ pub fn steps_that_may_run(plan: &Plan, state: &RunState, is_rollback: bool) -> V
             .chain(after_failure)
             .collect();
     }
-    let left: Vec<_> = plan
-        .items
-        .iter()
-        .skip(state.cursor)
-        .filter_map(as_step)
-        .map(number)
-        .collect();
-    let set_ups = plan.steps().filter(|step| {
-        step.role
-            .taken_back_by
-            .is_some_and(|cleanup| left.contains(&cleanup))
-    });
+    let left: Vec<_> =
+        plan.items.iter().skip(state.cursor).filter_map(as_step).map(number).collect();
+    let set_ups = plan
+        .steps()
+        .filter(|step| step.role.taken_back_by.is_some_and(|cleanup| left.contains(&cleanup)));
     set_ups
         .chain(steps_to_repeat(plan, state))
         .chain(due_cleanups(plan, state))

@@ -256,11 +256,7 @@ impl From<ChangeError> for Outcome {
         let reason = error.to_string();
         match error {
             ChangeError::Unknown { .. } => Outcome::Unknown { reason },
-            _ => Outcome::Failed {
-                status: None,
-                reason,
-                output: String::new(),
-            },
+            _ => Outcome::Failed { status: None, reason, output: String::new() },
         }
     }
 }
@@ -278,11 +274,7 @@ pub async fn change_cluster(
             | ClusterChange::Compact { .. }
             | ClusterChange::Defragment { .. }
     );
-    let changer = ClusterChanger {
-        api,
-        target,
-        is_brief,
-    };
+    let changer = ClusterChanger { api, target, is_brief };
     let mut retried = false;
     loop {
         match changer.apply(change).await {
@@ -323,11 +315,7 @@ pub async fn promote_unreachable(
     host: &HostName,
     peer_urls: &[String],
 ) -> Result<(), ChangeError> {
-    let changer = ClusterChanger {
-        api,
-        target,
-        is_brief: true,
-    };
+    let changer = ClusterChanger { api, target, is_brief: true };
     loop {
         match changer.promote(host, peer_urls, CatchUp::Joined).await {
             Ok(_) => break,
@@ -367,22 +355,18 @@ struct ClusterChanger<'a, A> {
 impl<A: ClusterApi> ClusterChanger<'_, A> {
     async fn apply(&self, change: &ClusterChange) -> Result<bool, ChangeError> {
         match change {
-            ClusterChange::AddMember {
-                peer_urls, learner, ..
-            } => self.add(peer_urls, *learner).await,
-            ClusterChange::PromoteMember {
-                member,
-                peer_urls,
-                lag,
-            } => self.promote(member, peer_urls, CatchUp::Within(*lag)).await,
+            ClusterChange::AddMember { peer_urls, learner, .. } => {
+                self.add(peer_urls, *learner).await
+            }
+            ClusterChange::PromoteMember { member, peer_urls, lag } => {
+                self.promote(member, peer_urls, CatchUp::Within(*lag)).await
+            }
             ClusterChange::RemoveMember { id, peer_urls, .. } => {
                 self.remove(id.as_deref(), peer_urls).await
             }
-            ClusterChange::UpdateMember {
-                name,
-                id,
-                peer_urls,
-            } => self.update(name, id, peer_urls).await,
+            ClusterChange::UpdateMember { name, id, peer_urls } => {
+                self.update(name, id, peer_urls).await
+            }
             ClusterChange::MoveLeader { from } => self.move_leader(from).await,
             ClusterChange::MoveLeaderTo { members } => self.move_leader_to(members).await,
             ClusterChange::Compact { keep, all_above } => match all_above {
@@ -413,10 +397,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
         }
         // A step with many changes may reach its time limit during any of them. That call still gets
         // its answer, so that the outcome is known.
-        let target = ChangeTarget {
-            deadline: Instant::now() + ATTEMPT_LIMIT,
-            ..self.target
-        };
+        let target = ChangeTarget { deadline: Instant::now() + ATTEMPT_LIMIT, ..self.target };
         let changer = Self { target, ..*self };
         changer.call(host, call).await.map_err(failed)?;
         Ok(true)
@@ -433,11 +414,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
 
     /// A member's status, or why it has none. Fails if the member belongs to another cluster.
     async fn status(&self, host: &HostName) -> Result<Result<MemberStatus, String>, ChangeError> {
-        let query = MemberQuery {
-            hash_at: None,
-            hash_up_to: None,
-            timeout_ms: STATUS_LIMIT_MS,
-        };
+        let query = MemberQuery { hash_at: None, hash_up_to: None, timeout_ms: STATUS_LIMIT_MS };
         let status = match self.api.status(host, query).await {
             MemberProbe::Serving(status) => *status,
             MemberProbe::Silent { detail, .. } => return Ok(Err(detail)),
@@ -466,17 +443,12 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
         let mut cluster = ClusterView::default();
         for host in hosts {
             if let Ok(status) = self.status(host).await? {
-                cluster
-                    .members
-                    .insert((*host).clone(), MemberProbe::Serving(Box::new(status)));
+                cluster.members.insert((*host).clone(), MemberProbe::Serving(Box::new(status)));
             }
         }
         if cluster.membership().is_none() {
             let unchecked = Some("no member reports the member list".to_owned());
-            return Ok(Votes {
-                unchecked,
-                ..Votes::default()
-            });
+            return Ok(Votes { unchecked, ..Votes::default() });
         }
         Ok(Box::pin(self.api.votes(&cluster)).await)
     }
@@ -499,11 +471,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
             };
             match status.members.take() {
                 Some(members) if !status.is_learner => {
-                    return Ok(HealthyVoter {
-                        host,
-                        status,
-                        members,
-                    });
+                    return Ok(HealthyVoter { host, status, members });
                 }
                 _ => why.push(format!("`{name}` doesn't report the member list")),
             }

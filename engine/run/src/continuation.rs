@@ -30,11 +30,8 @@ pub fn check_resume(plan: &Plan, state: &RunState) -> Result<(), RunError> {
 /// # Errors
 /// If there is nothing to undo, or the run has passed its point of no return.
 pub fn check_rollback(plan: &Plan, state: &RunState) -> Result<(), RunError> {
-    let already_ended = |end: RunEnd| RunError::AlreadyEnded {
-        run: plan.run.clone(),
-        verb: "roll back",
-        end,
-    };
+    let already_ended =
+        |end: RunEnd| RunError::AlreadyEnded { run: plan.run.clone(), verb: "roll back", end };
     let is_clean = due_cleanups(plan, state).is_empty();
     if is_clean && let Some(end @ RunEnd::RolledBack { .. }) = &state.ended {
         return Err(already_ended(end.clone()));
@@ -42,9 +39,7 @@ pub fn check_rollback(plan: &Plan, state: &RunState) -> Result<(), RunError> {
     // A run that died before its first change still has to give back its locks.
     let has_died = state.ended.is_none() && !plan.is_backup();
     if !state.touched_anything() && state.unresolved().is_empty() && !has_died && is_clean {
-        return Err(RunError::Unchanged {
-            run: plan.run.clone(),
-        });
+        return Err(RunError::Unchanged { run: plan.run.clone() });
     }
     // Whatever `on failure` says: clients may have written data since then that an undo would lose.
     if let Some(reason) = plan.point_of_no_return(state.points_of_no_return) {

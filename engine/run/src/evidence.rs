@@ -92,11 +92,7 @@ async fn gather<W: Observe + ?Sized>(
     is_deep: bool,
     needs: &(dyn Fn(&View) -> Needs + Sync),
 ) {
-    let votes = if is_deep {
-        VoteReading::Complete
-    } else {
-        VoteReading::Quick
-    };
+    let votes = if is_deep { VoteReading::Complete } else { VoteReading::Quick };
     read_votes(&**world, view, votes).await;
     // `status` shows any lag, however small.
     align_indexes(world, view, 0).await;
@@ -136,10 +132,7 @@ async fn try_client_ports<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View) 
     let mut requests = BTreeMap::new();
     for (host, spec) in &view.specs {
         let ports = client_ports(spec, &tunneled, &view.specs).map(|(_, endpoint)| endpoint);
-        let request = ProbeRequest {
-            client_ports: ports.collect(),
-            ..ProbeRequest::default()
-        };
+        let request = ProbeRequest { client_ports: ports.collect(), ..ProbeRequest::default() };
         if view.facts(host).is_some() && !request.client_ports.is_empty() {
             requests.insert(host.clone(), request);
         }
@@ -232,10 +225,8 @@ pub(crate) fn check_peer_certificates(
     view: &mut View,
     is_complete: bool,
 ) {
-    view.refused_certificates = peer_checks(view, is_complete)
-        .iter()
-        .filter_map(|check| world.refusal(check))
-        .collect();
+    view.refused_certificates =
+        peer_checks(view, is_complete).iter().filter_map(|check| world.refusal(check)).collect();
 }
 
 /// Only a voter that knows a leader can read through Raft.
@@ -246,26 +237,15 @@ pub(crate) async fn first_sample(
 ) -> Option<Box<Vitals>> {
     probe.filter(|probe| matches!(probe, MemberProbe::Serving(status) if status.leader != 0 && !status.is_learner))?;
     let first = Box::pin(world.sample(spec, FIRST_READ_MS)).await?;
-    Some(Box::new(Vitals {
-        first,
-        first_at_ms: world.now_ms(),
-        second: None,
-    }))
+    Some(Box::new(Vitals { first, first_at_ms: world.now_ms(), second: None }))
 }
 
 async fn second_samples<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View, is_deep: bool) {
-    let suspects = view
-        .specs
-        .values()
-        .filter(|spec| view.needs_second_sample(&spec.host, is_deep));
+    let suspects = view.specs.values().filter(|spec| view.needs_second_sample(&spec.host, is_deep));
     let mut suspects: Vec<_> = suspects.cloned().collect();
-    let vitals = suspects
-        .iter()
-        .filter_map(|spec| view.vitals.get(&spec.host));
+    let vitals = suspects.iter().filter_map(|spec| view.vitals.get(&spec.host));
     if let Some(first_at_ms) = vitals.map(|vitals| vitals.first_at_ms).max() {
-        world
-            .sleep(pause_left_ms(first_at_ms, world.now_ms()))
-            .await;
+        world.sleep(pause_left_ms(first_at_ms, world.now_ms())).await;
     }
     for _ in 0..SLOW_READS {
         let mut tasks = JoinSet::new();
@@ -276,9 +256,7 @@ async fn second_samples<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View, is
         for (sample, spec) in tasks.join_all().await.into_iter().flatten() {
             let is_late = matches!(sample.read, RaftRead::Answered { .. })
                 && view.is_slow_read(&spec.host, &sample.read);
-            view.vitals
-                .entry(spec.host.clone())
-                .and_modify(|vitals| vitals.second = Some(sample));
+            view.vitals.entry(spec.host.clone()).and_modify(|vitals| vitals.second = Some(sample));
             suspects.extend(is_late.then_some(spec));
         }
     }

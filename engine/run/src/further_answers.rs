@@ -20,10 +20,7 @@ pub(crate) async fn further_answers<W: Observe + ?Sized>(
         return answers;
     }
 
-    let query = MemberQuery {
-        timeout_ms: MEMBER_TIMEOUT_MS,
-        ..MemberQuery::default()
-    };
+    let query = MemberQuery { timeout_ms: MEMBER_TIMEOUT_MS, ..MemberQuery::default() };
     let mut outsiders = JoinSet::new();
     for (voter, spec) in outsiders_to_ask(view) {
         let world = world.clone();

@@ -111,10 +111,8 @@ impl History {
     fn merge<'a>(&self, sequences: &[Vec<Process<'a>>]) -> Vec<Process<'a>> {
         let latest = self.latest_lines();
         let started_ms = |run: &str| latest.get(run).map(|line| line.started_ms);
-        let mut rests: Vec<(&[Process<'a>], BTreeSet<_>)> = sequences
-            .iter()
-            .map(|all| (all.as_slice(), all.iter().copied().collect()))
-            .collect();
+        let mut rests: Vec<(&[Process<'a>], BTreeSet<_>)> =
+            sequences.iter().map(|all| (all.as_slice(), all.iter().copied().collect())).collect();
         let mut order = Vec::new();
         loop {
             let must_wait = |head: &Process<'a>| {
@@ -185,10 +183,7 @@ impl History {
             let lines = kept.files.iter().flatten();
             lines.map(process_of).collect::<BTreeSet<_>>()
         });
-        let neighbors: BTreeSet<_> = of_hosts
-            .filter(|all| all.contains(&own))
-            .flatten()
-            .collect();
+        let neighbors: BTreeSet<_> = of_hosts.filter(|all| all.contains(&own)).flatten().collect();
         let before = order.iter().copied().take_while(|process| *process != own);
         let mut earlier: BTreeSet<_> = before.filter(|p| neighbors.contains(p)).collect();
         loop {

@@ -117,10 +117,7 @@ impl Journal {
                 run: run_id(path).unwrap_or_default(),
                 path: path.to_owned(),
             },
-            _ => JournalError::Write {
-                path: path.to_owned(),
-                source,
-            },
+            _ => JournalError::Write { path: path.to_owned(), source },
         };
         let file = OpenOptions::new()
             .append(true)
@@ -129,9 +126,7 @@ impl Journal {
             .open(path)
             .map_err(create_error)?;
         if let Some(dir) = path.parent() {
-            File::open(dir)
-                .and_then(|d| d.sync_all())
-                .map_err(create_error)?;
+            File::open(dir).and_then(|d| d.sync_all()).map_err(create_error)?;
         }
         lock(&file, path)?;
         Ok(Self {
@@ -148,25 +143,15 @@ impl Journal {
     /// # Errors
     /// It can't be read, trusted or written, or another process is working on the run.
     pub fn open(path: &Path) -> Result<(Self, Vec<Record>), JournalError> {
-        let read_error = |source| JournalError::Read {
-            path: path.to_owned(),
-            source,
-        };
-        let mut file = OpenOptions::new()
-            .read(true)
-            .append(true)
-            .open(path)
-            .map_err(read_error)?;
+        let read_error = |source| JournalError::Read { path: path.to_owned(), source };
+        let mut file = OpenOptions::new().read(true).append(true).open(path).map_err(read_error)?;
         // Before it is read: another process may be in the middle of writing a line.
         lock(&file, path)?;
         let mut text = Vec::new();
         file.read_to_end(&mut text).map_err(read_error)?;
         let valid = decode(path, &text)?;
         file.set_len(valid.bytes as u64)
-            .map_err(|source| JournalError::Write {
-                path: path.to_owned(),
-                source,
-            })?;
+            .map_err(|source| JournalError::Write { path: path.to_owned(), source })?;
         let journal = Self {
             file,
             path: path.to_owned(),
@@ -193,23 +178,14 @@ impl Journal {
             if !text.starts_with(&self.text) {
                 let former = format!("superseded-{}.jsonl", self.chain);
                 fs::copy(&self.path, self.path.with_file_name(former))?;
-                let pairs = self
-                    .text
-                    .split_inclusive('\n')
-                    .zip(text.split_inclusive('\n'));
-                common = pairs
-                    .take_while(|(a, b)| a == b)
-                    .map(|(a, _)| a.len())
-                    .sum();
+                let pairs = self.text.split_inclusive('\n').zip(text.split_inclusive('\n'));
+                common = pairs.take_while(|(a, b)| a == b).map(|(a, _)| a.len()).sum();
                 self.file.set_len(common as u64)?;
             }
             self.file.write_all(&text.as_bytes()[common..valid.bytes])?;
             self.file.sync_data()
         };
-        write().map_err(|source| JournalError::Write {
-            path: self.path.clone(),
-            source,
-        })?;
+        write().map_err(|source| JournalError::Write { path: self.path.clone(), source })?;
         text[..valid.bytes].clone_into(&mut self.text);
         (self.seq, self.chain) = (valid.records.len() as u64, valid.chain);
         Ok(())
@@ -218,10 +194,7 @@ impl Journal {
 
 impl Ledger for Journal {
     fn append(&mut self, events: &[Event], at_ms: i64) -> Result<(), JournalError> {
-        let write_error = |source| JournalError::Write {
-            path: self.path.clone(),
-            source,
-        };
+        let write_error = |source| JournalError::Write { path: self.path.clone(), source };
         let mut text = String::new();
         let (mut seq, mut chain) = (self.seq, self.chain.clone());
         for event in events.iter().filter(|e| e.is_durable()) {
@@ -259,13 +232,12 @@ impl Ledger for Journal {
 fn lock(file: &File, path: &Path) -> Result<(), JournalError> {
     match file.try_lock() {
         Ok(()) => Ok(()),
-        Err(TryLockError::WouldBlock) => Err(JournalError::Busy {
-            run: run_id(path).unwrap_or_default(),
-        }),
-        Err(TryLockError::Error(source)) => Err(JournalError::Write {
-            path: path.to_owned(),
-            source,
-        }),
+        Err(TryLockError::WouldBlock) => {
+            Err(JournalError::Busy { run: run_id(path).unwrap_or_default() })
+        }
+        Err(TryLockError::Error(source)) => {
+            Err(JournalError::Write { path: path.to_owned(), source })
+        }
     }
 }
 
@@ -274,10 +246,8 @@ fn lock(file: &File, path: &Path) -> Result<(), JournalError> {
 /// # Errors
 /// It can't be read, or a record doesn't match its checksum.
 pub fn read_journal(path: &Path) -> Result<Vec<Record>, JournalError> {
-    let text = fs::read(path).map_err(|source| JournalError::Read {
-        path: path.to_owned(),
-        source,
-    })?;
+    let text =
+        fs::read(path).map_err(|source| JournalError::Read { path: path.to_owned(), source })?;
     decode(path, &text).map(|valid| valid.records)
 }
 
@@ -295,16 +265,9 @@ struct ValidPrefix {
 }
 
 fn decode(path: &Path, text: &[u8]) -> Result<ValidPrefix, JournalError> {
-    let mut valid = ValidPrefix {
-        records: Vec::new(),
-        bytes: 0,
-        chain: SEED.to_owned(),
-    };
+    let mut valid = ValidPrefix { records: Vec::new(), bytes: 0, chain: SEED.to_owned() };
     let complete = text.iter().rposition(|b| *b == b'\n').map_or(0, |n| n + 1);
-    for (index, line) in text[..complete]
-        .split_inclusive(|b| *b == b'\n')
-        .enumerate()
-    {
+    for (index, line) in text[..complete].split_inclusive(|b| *b == b'\n').enumerate() {
         let corrupt = |what| JournalError::Corrupt {
             path: path.to_owned(),
             record: index as u64,
@@ -317,10 +280,9 @@ fn decode(path: &Path, text: &[u8]) -> Result<ValidPrefix, JournalError> {
             return Err(corrupt("does not match its checksum"));
         }
         let record = parse_record(&json, index == 0).map_err(|error| match error {
-            Unreadable::Newer(newer) => JournalError::Newer {
-                run: run_id(path).unwrap_or_default(),
-                newer,
-            },
+            Unreadable::Newer(newer) => {
+                JournalError::Newer { run: run_id(path).unwrap_or_default(), newer }
+            }
             Unreadable::Invalid(_) => corrupt("has an unknown format"),
         })?;
         if record.seq != index as u64 {
@@ -329,10 +291,7 @@ fn decode(path: &Path, text: &[u8]) -> Result<ValidPrefix, JournalError> {
         if let (Event::RunStarted { plan, .. }, Some(run)) = (&record.event, run_id(path))
             && plan.run != run
         {
-            return Err(JournalError::Foreign {
-                path: path.to_owned(),
-                found: plan.run.clone(),
-            });
+            return Err(JournalError::Foreign { path: path.to_owned(), found: plan.run.clone() });
         }
         valid.chain = chain;
         valid.bytes += line.len() + 1;
@@ -345,9 +304,7 @@ fn parse_record(json: &str, is_first: bool) -> Result<Record, Unreadable> {
     if is_first {
         check_versions(json).map_err(Unreadable::Newer)?;
     }
-    let JournalLine {
-        seq, at_ms, event, ..
-    } = JournalLine::read_whole(json)?;
+    let JournalLine { seq, at_ms, event, .. } = JournalLine::read_whole(json)?;
     Ok(Record { seq, at_ms, event })
 }
 

@@ -125,28 +125,18 @@ pub async fn restore_keys(api: &impl KeyApi, job: &KeyJob<'_>) -> KeyReport {
         Err(NoRoom { why, help }) => Err(format!("{why}; {help}")),
     };
     let outcome = match result {
-        Ok(()) => Outcome::Done {
-            changed: writer.may_have_written,
-        },
+        Ok(()) => Outcome::Done { changed: writer.may_have_written },
         Err(why) => Outcome::Failed {
             status: None,
             reason: match job.restore.put {
                 Some(_) => why,
-                None => format!(
-                    "after {} of {} keys: {why}",
-                    writer.done,
-                    job.restore.keys.len()
-                ),
+                None => format!("after {} of {} keys: {why}", writer.done, job.restore.keys.len()),
             },
             output: String::new(),
         },
     };
     let warning = warning(&writer.left_alone, job.undo);
-    KeyReport {
-        outcome,
-        warning,
-        written: writer.written,
-    }
+    KeyReport { outcome, warning, written: writer.written }
 }
 
 /// Writes nothing.
@@ -158,20 +148,13 @@ pub async fn check_room_for_keys(api: &impl KeyApi, job: &KeyJob<'_>) -> Result<
         return Ok(());
     };
     // An earlier attempt may have written some of the keys, and clients others.
-    let mut counter = KeyWriter {
-        counted: Some(0),
-        ..KeyWriter::new(api, job)
-    };
+    let mut counter = KeyWriter { counted: Some(0), ..KeyWriter::new(api, job) };
     counter.run().await.map_err(|_| no_room)?;
     check_room(job.view, counter.counted.unwrap_or_default())
 }
 
 fn warning(keys: &[&KeyName], undo: bool) -> Option<String> {
-    let names: Vec<_> = keys
-        .iter()
-        .take(MAX_NAMED)
-        .map(|key| format!("`{key}`"))
-        .collect();
+    let names: Vec<_> = keys.iter().take(MAX_NAMED).map(|key| format!("`{key}`")).collect();
     let more = match keys.len() - names.len() {
         0 => String::new(),
         more => format!(", and {more} more"),
@@ -253,10 +236,8 @@ impl<'a, A: KeyApi> KeyWriter<'a, A> {
         let batch = restore.keys[self.done..].iter().take(self.batch_size);
         let names: Vec<_> = batch.clone().map(|planned| &planned.key).collect();
         let (cluster, found) = self.api.read(host, &names).await.map_err(Problem::Call)?;
-        if let Some(planned) = restore
-            .cluster_id
-            .as_ref()
-            .filter(|id| **id != format!("{cluster:x}"))
+        if let Some(planned) =
+            restore.cluster_id.as_ref().filter(|id| **id != format!("{cluster:x}"))
         {
             return Err(format!(
                 "`{host}` belongs to cluster {cluster:x}, but the plan was made for {planned}"
@@ -279,11 +260,7 @@ impl<'a, A: KeyApi> KeyWriter<'a, A> {
                     }
                     let (key, expected) = (&planned.key, mod_revision(now.as_ref()));
                     indices.push(index);
-                    writes.push(GuardedWrite {
-                        key,
-                        expected,
-                        value,
-                    });
+                    writes.push(GuardedWrite { key, expected, value });
                 }
                 Decision::Nothing => {}
                 Decision::LeaveAlone => left_alone.push(&planned.key),
@@ -338,8 +315,7 @@ impl<'a, A: KeyApi> KeyWriter<'a, A> {
         if key.written.is_none() && !matches!(decision, Decision::Write(_)) {
             // etcd doesn't say when a key was deleted, so this takes the earliest possible revision.
             let revision = now.map_or(planned.found + 1, |now| now.mod_revision);
-            self.written
-                .set(index, Some(if key.is_ours() { revision } else { 0 }));
+            self.written.set(index, Some(if key.is_ours() { revision } else { 0 }));
         }
         Ok(decision)
     }

@@ -32,10 +32,7 @@ impl LocalLock {
     /// Another process holds it, or it can't be created.
     pub fn take(dir: &Path, cluster: &str, facts: &LockFacts) -> Result<Self, LocalLockError> {
         let path = dir.join(file_name(cluster));
-        let io_error = |source| LocalLockError::Io {
-            path: path.clone(),
-            source,
-        };
+        let io_error = |source| LocalLockError::Io { path: path.clone(), source };
         let mut file = OpenOptions::new()
             .read(true)
             .write(true)
@@ -66,10 +63,7 @@ impl LocalLock {
 
 /// `run R of root@ops1 since ...`
 pub fn describe_holder(facts: &LockFacts) -> String {
-    format!(
-        "run `{}` of {} since {}",
-        facts.run, facts.holder, facts.since
-    )
+    format!("run `{}` of {} since {}", facts.run, facts.holder, facts.since)
 }
 
 /// The holder hasn't written its facts yet.

@@ -50,9 +50,7 @@ pub fn next<'p>(plan: &'p Plan, state: &RunState) -> Next<'p> {
         Some(PlanItem::Ensure(guard)) => Next::Ensure(guard),
         // INVARIANT: the state's cursor never stops at an outage mark.
         Some(PlanItem::OutageBegins { .. } | PlanItem::OutageEnds) | None => {
-            Next::End(RunEnd::Done {
-                changed: state.changed(),
-            })
+            Next::End(RunEnd::Done { changed: state.changed() })
         }
     }
 }

@@ -30,8 +30,7 @@ impl Observation {
         needs: Needs,
     ) -> Option<Self> {
         for (host, spec) in self.view.specs.iter_mut().chain(&mut self.needs.members) {
-            spec.settings_files
-                .clone_from(&specs.get(host)?.settings_files);
+            spec.settings_files.clone_from(&specs.get(host)?.settings_files);
         }
         let mut requests = BTreeMap::new();
         for (host, wanted) in &needs.hosts {

@@ -86,8 +86,7 @@ pub async fn observe<W: Observe + ?Sized>(
                 view.hosts.insert(host, *facts);
             }
             Ok(QueryResult::Member(host, probe, vitals)) => {
-                view.vitals
-                    .extend(vitals.map(|vitals| (host.clone(), *vitals)));
+                view.vitals.extend(vitals.map(|vitals| (host.clone(), *vitals)));
                 view.cluster.members.insert(host, probe);
             }
             Ok(QueryResult::Snapshot(path, facts)) => {
@@ -142,13 +141,8 @@ async fn peer_reports(world: &(impl Observe + ?Sized), view: &View) -> PeerRepor
 
 fn describe_client_certificate(world: &(impl Observe + ?Sized), needs: &Needs, view: &mut View) {
     let members = needs.members.values();
-    view.client_not_after = members
-        .filter_map(|spec| world.client_not_after(spec))
-        .min();
-    view.client_name = needs
-        .members
-        .values()
-        .find_map(|spec| world.client_name(spec));
+    view.client_not_after = members.filter_map(|spec| world.client_not_after(spec)).min();
+    view.client_name = needs.members.values().find_map(|spec| world.client_name(spec));
 }
 
 pub(crate) async fn read_votes(
@@ -179,22 +173,14 @@ fn host_requests(
     let inspected = needs.inspected.iter().filter_map(|host| specs.get(host));
     for spec in inspected.filter(|spec| world.can_test_members() && spec.platform().has_own_host())
     {
-        requests
-            .entry(spec.host.clone())
-            .or_default()
-            .merge(&installation_probe(spec));
+        requests.entry(spec.host.clone()).or_default().merge(&installation_probe(spec));
     }
     requests
 }
 
 async fn read_contents<W: Observe + ?Sized>(world: &Arc<W>, needs: &Needs, view: &mut View) {
-    let serving = view
-        .cluster
-        .serving()
-        .filter(|(_, status)| !status.is_learner);
-    let voters: Vec<_> = serving
-        .filter_map(|(host, _)| view.specs.get(host).cloned())
-        .collect();
+    let serving = view.cluster.serving().filter(|(_, status)| !status.is_learner);
+    let voters: Vec<_> = serving.filter_map(|(host, _)| view.specs.get(host).cloned()).collect();
     if !needs.keys.is_empty() || !needs.programs().is_empty() {
         view.secrets = world.known_secrets();
     }
@@ -219,10 +205,7 @@ async fn align_hashes<W: Observe + ?Sized>(world: &Arc<W>, query: MemberQuery, v
     let Some(revision) = view.cluster.common_revision() else {
         return;
     };
-    let query = MemberQuery {
-        hash_at: Some(revision),
-        ..query
-    };
+    let query = MemberQuery { hash_at: Some(revision), ..query };
     let mut tasks = JoinSet::new();
     for (host, status) in view.cluster.serving() {
         let is_ahead = status.hash.is_some_and(|hash| hash.revision > revision);
@@ -268,9 +251,7 @@ async fn explain_silences<W: Observe + ?Sized>(
     for (host, request, mut answer) in tasks.join_all().await {
         let mut polls_left = if may_recover { CRASH_POLLS } else { 0 };
         while polls_left > 0
-            && answer
-                .as_ref()
-                .is_ok_and(|facts| may_crash_soon(view, &host, facts))
+            && answer.as_ref().is_ok_and(|facts| may_crash_soon(view, &host, facts))
         {
             polls_left -= 1;
             world.sleep(CRASH_POLL_MS).await;

@@ -88,8 +88,7 @@ pub(crate) async fn read_indexes<W: Observe + ?Sized>(world: &Arc<W>, view: &mut
                 committed: leader.raft_index,
             })
         });
-        view.indexes
-            .extend(compared.transpose().map(|indexes| (host, indexes)));
+        view.indexes.extend(compared.transpose().map(|indexes| (host, indexes)));
     }
 }
 
@@ -99,10 +98,7 @@ async fn ask_again<'h, W: Observe + ?Sized>(
     view: &View,
     hosts: impl IntoIterator<Item = &'h HostName>,
 ) -> BTreeMap<HostName, MemberStatus> {
-    let query = MemberQuery {
-        timeout_ms: MEMBER_TIMEOUT_MS,
-        ..MemberQuery::default()
-    };
+    let query = MemberQuery { timeout_ms: MEMBER_TIMEOUT_MS, ..MemberQuery::default() };
     let mut tasks = JoinSet::new();
     for spec in hosts.into_iter().filter_map(|host| view.specs.get(host)) {
         let (world, spec) = (world.clone(), spec.clone());

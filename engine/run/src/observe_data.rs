@@ -43,22 +43,12 @@ pub(crate) async fn read_copies<W: Observe + ?Sized>(
     let source_s = view.snapshots.values().find_map(|facts| facts.taken_s);
     let earlier: Vec<_> = view
         .backups
-        .extract_if(.., |backup| {
-            backup.ends_timeline && backup.taken_s < source_s
-        })
+        .extract_if(.., |backup| backup.ends_timeline && backup.taken_s < source_s)
         .collect();
-    view.backup_in_doubt = earlier
-        .into_iter()
-        .next()
-        .filter(|backup| backup.is_in_doubt);
-    for (path, _) in view
-        .snapshots
-        .iter()
-        .filter(|(_, facts)| needs.leases && facts.has_leases)
-    {
+    view.backup_in_doubt = earlier.into_iter().next().filter(|backup| backup.is_in_doubt);
+    for (path, _) in view.snapshots.iter().filter(|(_, facts)| needs.leases && facts.has_leases) {
         let leases = world.leases(&SearchPlace::File(path.clone())).await;
-        view.leases
-            .extend(leases.map(|found| (path.clone(), found)));
+        view.leases.extend(leases.map(|found| (path.clone(), found)));
     }
     if needs.disks == DiskReading::None {
         return;
@@ -94,9 +84,7 @@ pub(crate) async fn read_copies<W: Observe + ?Sized>(
     read_disks(world, logs_to_read(view), view).await;
     Box::pin(compare_all_keys(&**world, view, needs)).await;
     Box::pin(complete_logs(world, view)).await;
-    view.lease_evidence = Box::pin(compare_leases(&**world, view))
-        .await
-        .unwrap_or_default();
+    view.lease_evidence = Box::pin(compare_leases(&**world, view)).await.unwrap_or_default();
 }
 
 /// Whole databases take longest, so the search runs and the backups are unpacked while they travel. What
@@ -167,9 +155,7 @@ async fn compare_leases(
         return None;
     }
     let holder = view.lease_holder()?;
-    let now = world
-        .leases(&SearchPlace::from_id(holder.id.as_ref()?, view)?)
-        .await?;
+    let now = world.leases(&SearchPlace::from_id(holder.id.as_ref()?, view)?).await?;
     let each = view.leases.iter().filter_map(|(path, saved)| {
         Some((
             path.clone(),
@@ -194,18 +180,10 @@ async fn compare_all_keys(world: &(impl Observe + ?Sized), view: &mut View, need
     let pairs = open.filter_map(|(ids, revision)| {
         let later = SearchPlace::from_id(&ids.0, view)?;
         let earlier = SearchPlace::from_id(&ids.1, view)?;
-        Some((
-            ids,
-            DatabasePair {
-                later,
-                earlier,
-                revision,
-            },
-        ))
+        Some((ids, DatabasePair { later, earlier, revision }))
     });
     let (ids, pairs): (Vec<_>, Vec<_>) = pairs.unzip();
-    view.compared
-        .extend(ids.into_iter().zip(world.compare_databases(&pairs).await));
+    view.compared.extend(ids.into_iter().zip(world.compare_databases(&pairs).await));
 }
 
 impl SearchPlace {
@@ -274,10 +252,7 @@ async fn search_hosts<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View, exte
     for (mut result, host) in tasks.join_all().await {
         if let Some(Ok(facts)) = view.hosts.get_mut(&host) {
             // What the probe has found stays, even if this search fails.
-            facts
-                .copies
-                .found
-                .retain(|old| result.found.iter().all(|new| new.path != old.path));
+            facts.copies.found.retain(|old| result.found.iter().all(|new| new.path != old.path));
             result.found.append(&mut facts.copies.found);
             facts.copies = result;
         }
@@ -337,26 +312,15 @@ async fn read_files<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View, needs:
     // A run that keeps a member's disk compares the backups with it, even if it is blank.
     let has_data = needs.disks_of_replicas
         || !databases_to_salvage(view).is_empty()
-        || view
-            .held_copies()
-            .chain(found::of_cluster(view))
-            .any(|copy| !copy.is_blank());
-    let others = view
-        .backups
-        .iter()
-        .filter(|backup| !view.snapshots.contains_key(&backup.path));
+        || view.held_copies().chain(found::of_cluster(view)).any(|copy| !copy.is_blank());
+    let others = view.backups.iter().filter(|backup| !view.snapshots.contains_key(&backup.path));
     // Nothing is compared with the only copy.
     if !has_data && others.count() + view.snapshots.len() < 2 && view.replica_database.is_none() {
         return;
     }
-    for (path, _) in view
-        .snapshots
-        .iter()
-        .filter(|(_, facts)| facts.refused.is_empty())
-    {
+    for (path, _) in view.snapshots.iter().filter(|(_, facts)| facts.refused.is_empty()) {
         let database = world.snapshot_data(path).await;
-        view.snapshot_data
-            .extend(database.map(|found| (path.clone(), found)));
+        view.snapshot_data.extend(database.map(|found| (path.clone(), found)));
     }
     let may_rebuild = !view.serves_data() || !view.snapshots.is_empty();
     for backup in &mut view.backups {
@@ -370,9 +334,8 @@ async fn read_files<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View, needs:
 
 fn searches(view: &mut View) -> Vec<(SearchPlace, Search)> {
     let writes = writes_to_find(view);
-    let mut all: Vec<_> = databases(view)
-        .map(|(place, found)| (place, found.search_for(&writes)))
-        .collect();
+    let mut all: Vec<_> =
+        databases(view).map(|(place, found)| (place, found.search_for(&writes))).collect();
     // The snapshot of a restore is often one of the backups.
     all.dedup();
     let revisions = revisions_to_hash(view);
@@ -396,34 +359,17 @@ fn databases(view: &mut View) -> impl Iterator<Item = (SearchPlace, &mut StoredD
         let place = SearchPlace::Disk(view.specs.get(host)?.clone());
         Some((place, whole_database(stored)?))
     });
-    let directories = view
-        .directories
-        .iter_mut()
-        .filter_map(|((host, path), stored)| {
-            Some((
-                SearchPlace::Disk(view.specs.get(host)?.in_directory(path)),
-                whole_database(stored)?,
-            ))
-        });
-    let backups = view
-        .backups
-        .iter_mut()
-        .filter_map(|b| Some((&b.path, b.database.as_mut()?)));
+    let directories = view.directories.iter_mut().filter_map(|((host, path), stored)| {
+        Some((SearchPlace::Disk(view.specs.get(host)?.in_directory(path)), whole_database(stored)?))
+    });
+    let backups = view.backups.iter_mut().filter_map(|b| Some((&b.path, b.database.as_mut()?)));
     let files = backups.chain(&mut view.snapshot_data);
-    let found = view
-        .found_files
-        .iter_mut()
-        .filter_map(|((host, _), content)| {
-            let FileContent::Snapshot {
-                path,
-                database,
-                is_whole: true,
-            } = content
-            else {
-                return None;
-            };
-            Some((SearchPlace::File(format!("{host}:{path}")), &mut **database))
-        });
+    let found = view.found_files.iter_mut().filter_map(|((host, _), content)| {
+        let FileContent::Snapshot { path, database, is_whole: true } = content else {
+            return None;
+        };
+        Some((SearchPlace::File(format!("{host}:{path}")), &mut **database))
+    });
     disks
         .chain(found)
         .chain(directories)

@@ -151,10 +151,7 @@ fn affects_cluster(planned: &PlannedAction, run: &str) -> bool {
         Action::SaveSnapshot { .. }
             | Action::StoreBackup { .. }
             | Action::MeasureDisk { .. }
-            | Action::Shell {
-                read_only: true,
-                ..
-            }
+            | Action::Shell { read_only: true, .. }
     );
     !only_reads && planned.change != Change::Reads && !planned.action.is_scratch_work(run)
 }

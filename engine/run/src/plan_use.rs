@@ -46,12 +46,10 @@ impl RunsDir {
         let path = self.marker(digest);
         match fs::read(&path) {
             // An incomplete marker after a crash still counts.
-            Ok(text) => Ok(Some(serde_json::from_slice(&text).unwrap_or_else(|_| {
-                PlanUse {
-                    run: "?".to_owned(),
-                    operator: "unknown".to_owned(),
-                    at_s: 0,
-                }
+            Ok(text) => Ok(Some(serde_json::from_slice(&text).unwrap_or_else(|_| PlanUse {
+                run: "?".to_owned(),
+                operator: "unknown".to_owned(),
+                at_s: 0,
             }))),
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(source) => Err(PlanUseError::Io { path, source }),
@@ -65,17 +63,10 @@ impl RunsDir {
     /// It was already used, or the marker can't be created.
     pub fn mark_plan_used(&self, digest: &str, by: &PlanUse) -> Result<(), PlanUseError> {
         let path = self.marker(digest);
-        let io_error = |source| PlanUseError::Io {
-            path: path.clone(),
-            source,
-        };
+        let io_error = |source| PlanUseError::Io { path: path.clone(), source };
         let dir = self.dir.join(PLANS);
         make_dir(&dir).map_err(io_error)?;
-        let opened = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path);
+        let opened = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
         let mut file = match opened {
             Ok(file) => file,
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {
@@ -108,11 +99,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let runs = RunsDir::new(dir.path().join("runs"));
         let digest = "ab".repeat(32);
-        let by = PlanUse {
-            run: "r1".to_owned(),
-            operator: "ann@ops1".to_owned(),
-            at_s: 7,
-        };
+        let by = PlanUse { run: "r1".to_owned(), operator: "ann@ops1".to_owned(), at_s: 7 };
         assert_eq!(runs.plan_use(&digest).unwrap(), None);
         runs.mark_plan_used(&digest, &by).unwrap();
         assert_eq!(runs.plan_use(&digest).unwrap(), Some(by.clone()));

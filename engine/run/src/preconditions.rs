@@ -137,11 +137,7 @@ impl LaterAction<'_> {
             && self.is_first_start(plan)
         {
             let is_restored = new_data(plan, self.host) == Some(NewData::Restored);
-            all.extend(start_preconditions(
-                &installation,
-                is_restored,
-                &self.earlier,
-            ));
+            all.extend(start_preconditions(&installation, is_restored, &self.earlier));
         }
 
         // Something may have started etcd there since the run moved the old data away.
@@ -177,9 +173,7 @@ pub(crate) enum NewData {
 
 pub(crate) fn new_data(plan: &Plan, host: &HostName) -> Option<NewData> {
     let work = plan.steps().flat_map(|step| &step.work);
-    let actions = work
-        .filter(|work| work.host == *host)
-        .flat_map(|work| &work.actions);
+    let actions = work.filter(|work| work.host == *host).flat_map(|work| &work.actions);
     let mut changes = actions.filter(|planned| planned.may_change());
     changes.find_map(|planned| {
         if matches!(planned.action, Action::RestoreDataDir { .. }) {

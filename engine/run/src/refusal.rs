@@ -27,8 +27,6 @@ pub fn refusal(plan: &Plan, view: &View) -> Option<RunEnd> {
     Some(if blocking.iter().any(needs_unreachable_host) {
         RunEnd::Unreachable { reason }
     } else {
-        RunEnd::Refused {
-            reason: StopReason::Failure(reason),
-        }
+        RunEnd::Refused { reason: StopReason::Failure(reason) }
     })
 }

@@ -25,10 +25,7 @@ fn held_steps_to_repeat<'p>(plan: &'p Plan, state: &RunState) -> Vec<&'p PlanSte
     if state.rollback.is_some() {
         return Vec::new();
     }
-    let started = || {
-        plan.steps()
-            .filter(|step| state.steps.contains_key(&step.number))
-    };
+    let started = || plan.steps().filter(|step| state.steps.contains_key(&step.number));
     let is_final = |step: &PlanStep, backup: &str| {
         let later = started().filter(|other| other.number > step.number);
         let mut done = later.flat_map(actions);
@@ -57,13 +54,7 @@ fn is_on_way_of_held_backup(plan: &Plan, step: &PlanStep) -> bool {
 /// The backup, if the step does nothing but hold it.
 fn held_backup(step: &PlanStep) -> Option<&str> {
     match actions(step).collect::<Vec<_>>()[..] {
-        [
-            Action::SaveSnapshot {
-                dest,
-                is_held: true,
-                ..
-            },
-        ] => Some(dest),
+        [Action::SaveSnapshot { dest, is_held: true, .. }] => Some(dest),
         _ => None,
     }
 }

@@ -38,13 +38,9 @@ impl RunsDir {
     pub fn path(&self, run: &str) -> Result<PathBuf, JournalError> {
         let plain = !run.is_empty()
             && !run.starts_with(['.', '-'])
-            && run
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'));
+            && run.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'));
         if !plain {
-            return Err(JournalError::RunId {
-                run: run.to_owned(),
-            });
+            return Err(JournalError::RunId { run: run.to_owned() });
         }
         Ok(self.dir.join(run).join(JOURNAL))
     }
@@ -55,15 +51,10 @@ impl RunsDir {
     /// It already exists, or can't be created: then no host may be touched.
     pub fn create(&self, run: &str) -> Result<Journal, JournalError> {
         let path = self.path(run)?;
-        let write_error = |source| JournalError::Write {
-            path: path.clone(),
-            source,
-        };
+        let write_error = |source| JournalError::Write { path: path.clone(), source };
         if let Some(dir) = path.parent() {
             make_dir(dir).map_err(write_error)?;
-            File::open(&self.dir)
-                .and_then(|d| d.sync_all())
-                .map_err(write_error)?;
+            File::open(&self.dir).and_then(|d| d.sync_all()).map_err(write_error)?;
         }
         Journal::create(&path)
     }
@@ -79,10 +70,7 @@ impl RunsDir {
             fs::write(&marker, turn.to_string())?;
             File::open(&marker)?.sync_all()
         });
-        written.map_err(|source| JournalError::Write {
-            path: marker,
-            source,
-        })?;
+        written.map_err(|source| JournalError::Write { path: marker, source })?;
         let mut journal = match self.open(run) {
             Err(JournalError::Read { .. }) => self.create(run)?,
             opened => opened?.0,
@@ -120,10 +108,7 @@ impl RunsDir {
     /// # Errors
     /// The directory can't be read (a missing one means no runs).
     pub fn list(&self) -> Result<Vec<String>, JournalError> {
-        let read_error = |source| JournalError::Read {
-            path: self.dir.clone(),
-            source,
-        };
+        let read_error = |source| JournalError::Read { path: self.dir.clone(), source };
         let entries = match fs::read_dir(&self.dir) {
             Ok(entries) => entries,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -150,10 +135,7 @@ impl RunsDir {
     /// Another process holds it, or the file can't be created.
     pub fn lock(&self, cluster: &str, facts: &LockFacts) -> Result<LocalLock, LocalLockError> {
         let dir = self.dir.join(LOCKS);
-        make_dir(&dir).map_err(|source| LocalLockError::Io {
-            path: dir.clone(),
-            source,
-        })?;
+        make_dir(&dir).map_err(|source| LocalLockError::Io { path: dir.clone(), source })?;
         LocalLock::take(&dir, cluster, facts)
     }
 }

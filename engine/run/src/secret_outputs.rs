@@ -25,10 +25,7 @@ pub(crate) fn secret_giver<'p>(
         let late = planned.action.late_values()?;
         let name = late.gives.as_ref().filter(|name| **name == input.name)?;
         let is_secret = host.withheld.contains(name)
-            || host
-                .given
-                .get(name)
-                .is_some_and(|value| seems_masked(value, late));
+            || host.given.get(name).is_some_and(|value| seems_masked(value, late));
         is_secret.then_some((step, &planned.action))
     })
 }
@@ -39,15 +36,9 @@ pub fn with_secret_givers(plan: &Plan, state: &RunState, mut steps: Vec<usize>) 
     for step in all.into_iter().rev() {
         let may_run = steps.contains(&step.number);
         let planned = step.work.iter().flat_map(|work| &work.actions);
-        let actions = planned.flat_map(|planned| {
-            planned
-                .undo
-                .iter()
-                .chain(may_run.then_some(&planned.action))
-        });
-        let inputs = actions
-            .filter_map(Action::late_values)
-            .flat_map(|late| &late.inputs);
+        let actions = planned
+            .flat_map(|planned| planned.undo.iter().chain(may_run.then_some(&planned.action)));
+        let inputs = actions.filter_map(Action::late_values).flat_map(|late| &late.inputs);
         steps.extend(inputs.filter_map(|input| Some(secret_giver(plan, state, input)?.0.number)));
     }
     steps

@@ -45,9 +45,7 @@ pub async fn started_hosts<W: World>(world: &Arc<W>, plan: &Plan, forks: usize) 
         tasks.spawn(async move {
             let _permit = semaphore.acquire_owned().await;
             let answer = world.receipt(&host, &order).await;
-            answer
-                .is_ok_and(|receipt| proves_start(&receipt, &order))
-                .then_some(host)
+            answer.is_ok_and(|receipt| proves_start(&receipt, &order)).then_some(host)
         });
     }
     let mut hosts: Vec<HostName> = tasks.join_all().await.into_iter().flatten().collect();

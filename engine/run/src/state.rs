@@ -128,9 +128,7 @@ impl HostProgress {
         if self.is_reverted() {
             self.written_keys.clear();
         }
-        self.written_keys
-            .values_mut()
-            .for_each(WrittenKeys::forget_unwritten);
+        self.written_keys.values_mut().for_each(WrittenKeys::forget_unwritten);
     }
 
     /// Whether everything that was done is undone.
@@ -210,19 +208,14 @@ impl Attempts {
         let Some(outcomes) = last else {
             return WorkPhase::InFlight;
         };
-        if outcomes
-            .iter()
-            .any(|o| matches!(o, Outcome::Unknown { .. }))
-        {
+        if outcomes.iter().any(|o| matches!(o, Outcome::Unknown { .. })) {
             WorkPhase::Unknown
         } else if outcomes.iter().any(|o| matches!(o, Outcome::Failed { .. })) {
             WorkPhase::Failed
         } else if outcomes.iter().any(|o| matches!(o, Outcome::NotStarted)) {
             WorkPhase::NotStarted
         } else {
-            WorkPhase::Done {
-                changed: self.changed(),
-            }
+            WorkPhase::Done { changed: self.changed() }
         }
     }
 
@@ -298,10 +291,7 @@ impl StepState {
 
     /// Unlike [`Self::is_passed`], this is false after a failure that only warns.
     pub const fn has_succeeded(&self) -> bool {
-        matches!(
-            self.end,
-            Some(StepEnd::Unchanged | StepEnd::Changed | StepEnd::Skipped)
-        )
+        matches!(self.end, Some(StepEnd::Unchanged | StepEnd::Changed | StepEnd::Skipped))
     }
 
     fn reopen(&mut self) {
@@ -336,35 +326,21 @@ impl RunState {
     pub fn apply(&mut self, event: &Event) {
         self.headway.apply(event);
         match event {
-            Event::RunStarted {
-                plan,
-                operator,
-                saved,
-                reached,
-            } => {
+            Event::RunStarted { plan, operator, saved, reached } => {
                 self.plan = Some(plan.clone());
                 self.plan_digest.clone_from(saved);
                 self.connections.clone_from(reached);
                 self.operator.clone_from(operator);
                 self.skip_outage_marks();
             }
-            Event::Continued {
-                turn,
-                operator,
-                overrides,
-            } => {
+            Event::Continued { turn, operator, overrides } => {
                 (self.turn, self.ended) = (*turn, None);
                 self.continued_by.push(operator.clone());
                 self.later_overrides.extend(overrides.clone());
             }
             Event::Locked { hosts } => self.apply_locks(hosts),
             Event::Unlocked { hosts } => self.locked.retain(|host| !hosts.contains(host)),
-            Event::GuardChecked {
-                step,
-                text,
-                verdict,
-                ..
-            } => match step {
+            Event::GuardChecked { step, text, verdict, .. } => match step {
                 None => self.apply_guard(text, verdict),
                 Some(step) => self.apply_step_guard(*step, text, verdict),
             },
@@ -375,22 +351,13 @@ impl RunState {
                 self.host_mut(*step, host).skipped = Some(reason.clone());
             }
             Event::WorkIntended { .. } | Event::WorkEnded { .. } => self.apply_work(event),
-            Event::KeysWritten {
-                step,
-                host,
-                action,
-                revisions,
-            } => {
+            Event::KeysWritten { step, host, action, revisions } => {
                 let written = &mut self.host_mut(*step, host).written_keys;
                 written.insert(*action, revisions.clone());
             }
-            Event::ProgramPrinted {
-                step,
-                host,
-                gave,
-                withheld,
-                ..
-            } => self.host_mut(*step, host).note_output(gave, withheld),
+            Event::ProgramPrinted { step, host, gave, withheld, .. } => {
+                self.host_mut(*step, host).note_output(gave, withheld)
+            }
             Event::MembersInspected { baseline } => self.baseline = Some(baseline.clone()),
             Event::QuorumSeen { quorum } => self.quorum = Some(*quorum),
             Event::Confirmed { .. } => {
@@ -420,10 +387,7 @@ impl RunState {
 
     /// Whether it is done or undone, so that nothing is left to continue.
     pub const fn is_over(&self) -> bool {
-        matches!(
-            self.ended,
-            Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. })
-        )
+        matches!(self.ended, Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. }))
     }
 
     /// Whether anything was changed, or may have been, on any host.
@@ -470,10 +434,7 @@ impl RunState {
                 && step.end != Some(StepEnd::Changed)
                 && step.end != Some(StepEnd::Unchanged)
         };
-        for (number, step) in self
-            .regular_steps()
-            .filter(|(_, step)| !is_passed_over(step))
-        {
+        for (number, step) in self.regular_steps().filter(|(_, step)| !is_passed_over(step)) {
             for (host, state) in &step.hosts {
                 if self.is_given_up(host, state) {
                     continue;
@@ -481,11 +442,7 @@ impl RunState {
                 let undone = state.is_undone();
                 for (work, undo) in [(&state.forward, false), (&state.undo, true)] {
                     if matches!(work.phase(), WorkPhase::InFlight | WorkPhase::Unknown) && !undone {
-                        found.push(UnresolvedWork {
-                            step: *number,
-                            host: host.clone(),
-                            undo,
-                        });
+                        found.push(UnresolvedWork { step: *number, host: host.clone(), undo });
                     }
                 }
             }
@@ -522,17 +479,13 @@ impl RunState {
             }
         }
         let found = found.into_iter();
-        found
-            .map(|(what, hosts)| format!("{what} on {}", hosts.join(", ")))
-            .collect()
+        found.map(|(what, hosts)| format!("{what} on {}", hosts.join(", "))).collect()
     }
 
     /// Without the steps in `on failure`: they have no say in how a run ends or continues.
     fn regular_steps(&self) -> impl Iterator<Item = (&usize, &StepState)> {
         let is_regular = |number| self.plan.iter().all(|plan| !plan.is_failure_step(number));
-        self.steps
-            .iter()
-            .filter(move |(number, _)| is_regular(**number))
+        self.steps.iter().filter(move |(number, _)| is_regular(**number))
     }
 
     pub fn is_passed(&self, step: usize) -> bool {
@@ -540,10 +493,7 @@ impl RunState {
     }
 
     fn planned_step(&self, number: usize) -> Option<&PlanStep> {
-        self.plan
-            .as_ref()?
-            .all_steps()
-            .find(|step| step.number == number)
+        self.plan.as_ref()?.all_steps().find(|step| step.number == number)
     }
 
     fn reopen(&mut self, steps: &[usize]) {
@@ -559,20 +509,10 @@ impl RunState {
 
     fn apply_work(&mut self, event: &Event) {
         let (step, host, attempt, undo, outcomes) = match event {
-            Event::WorkIntended {
-                step,
-                host,
-                attempt,
-                undo,
-            } => (step, host, attempt, undo, None),
-            Event::WorkEnded {
-                step,
-                host,
-                attempt,
-                undo,
-                outcomes,
-                ..
-            } => (step, host, attempt, undo, Some(outcomes.clone())),
+            Event::WorkIntended { step, host, attempt, undo } => (step, host, attempt, undo, None),
+            Event::WorkEnded { step, host, attempt, undo, outcomes, .. } => {
+                (step, host, attempt, undo, Some(outcomes.clone()))
+            }
             _ => return,
         };
         if !undo && outcomes.is_none() {
@@ -637,17 +577,9 @@ impl RunState {
     }
 
     fn apply_step_end(&mut self, number: usize, end: StepEnd) {
-        let may_fail = self
-            .planned_step(number)
-            .is_some_and(|step| step.role.may_fail);
-        let over = matches!(
-            end,
-            StepEnd::Unchanged | StepEnd::Changed | StepEnd::Skipped
-        ) || may_fail
-            && matches!(
-                end,
-                StepEnd::Failed | StepEnd::Unreachable | StepEnd::Unknown
-            );
+        let may_fail = self.planned_step(number).is_some_and(|step| step.role.may_fail);
+        let over = matches!(end, StepEnd::Unchanged | StepEnd::Changed | StepEnd::Skipped)
+            || may_fail && matches!(end, StepEnd::Failed | StepEnd::Unreachable | StepEnd::Unknown);
         let step = self.steps.entry(number).or_default();
         (step.end, step.is_passed) = (Some(end), over);
         if over

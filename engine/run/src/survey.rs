@@ -60,11 +60,8 @@ impl JournalCopy {
     }
 
     fn parse(run: &str, host: &HostName, kept: &KeptJournal) -> Result<Self, CopyError> {
-        let damaged = |what: String| CopyError::Damaged {
-            host: host.clone(),
-            path: kept.path.clone(),
-            what,
-        };
+        let damaged =
+            |what: String| CopyError::Damaged { host: host.clone(), path: kept.path.clone(), what };
         let records = parse_copy(run, &kept.text).map_err(|error| match error {
             JournalError::Newer { newer, .. } => CopyError::Newer(host.clone(), newer),
             JournalError::Corrupt { line, what, .. } => damaged(format!("line {line} {what}")),
@@ -109,11 +106,7 @@ impl JournalCopy {
 #[derive(Debug, thiserror::Error)]
 pub enum CopyError {
     #[error("the journal {path} on `{host}` was damaged or edited: {what}")]
-    Damaged {
-        host: HostName,
-        path: String,
-        what: String,
-    },
+    Damaged { host: HostName, path: String, what: String },
     #[error("the journal on `{0}` was {1}")]
     Newer(HostName, Newer),
     #[error("two copies of the run's journal contradict each other: {0}, and {1}")]
@@ -146,11 +139,7 @@ impl Survey {
             });
         }
         let hosts = tasks.join_all().await.into_iter().collect();
-        Self {
-            cluster,
-            run,
-            hosts,
-        }
+        Self { cluster, run, hosts }
     }
 
     pub fn answers(&self) -> impl Iterator<Item = (&HostName, &KeptRun)> {
@@ -240,10 +229,7 @@ pub async fn unfinished_run<W: Observe + ?Sized>(
     let awaited = awaited_members(journal.as_ref());
     let impasse = impasse(journal.as_ref(), view);
     let mut summary = journal.and_then(|journal| summarize(&journal.records));
-    let cluster = summary
-        .as_ref()
-        .filter(|_| cluster.is_empty())
-        .map_or(cluster, |s| &s.cluster);
+    let cluster = summary.as_ref().filter(|_| cluster.is_empty()).map_or(cluster, |s| &s.cluster);
     let history = History::of_cluster(world, &hosts, cluster).await;
     // A run that is just taking its locks may not have a line yet.
     let overtaken = history.overtaken(world, run).await;
@@ -280,21 +266,16 @@ fn impasse(journal: Option<&JournalCopy>, view: &View) -> Option<Impasse> {
 /// A rollback waits for no guard.
 fn awaited_members(journal: Option<&JournalCopy>) -> BTreeSet<HostName> {
     let state = journal.map(|journal| &journal.state);
-    let plan = state
-        .filter(|state| state.rollback.is_none())
-        .and_then(|state| state.plan.as_ref());
-    plan.map(|plan| plan.awaited_with_own_data())
-        .unwrap_or_default()
+    let plan = state.filter(|state| state.rollback.is_none()).and_then(|state| state.plan.as_ref());
+    plan.map(|plan| plan.awaited_with_own_data()).unwrap_or_default()
 }
 
 /// Whether the gate would refuse to resume the run, because the cluster is no longer broken.
 fn is_needless(journal: Option<&JournalCopy>, view: &View) -> bool {
     let state = journal.map(|journal| &journal.state);
     let state = state.filter(|state| state.points_of_no_return == 0 && state.rollback.is_none());
-    let mut guards = state
-        .into_iter()
-        .flat_map(|state| &state.plan)
-        .flat_map(|plan| &plan.requires);
+    let mut guards =
+        state.into_iter().flat_map(|state| &state.plan).flat_map(|plan| &plan.requires);
     guards.any(|guard| {
         guard.is_reason_for_loss()
             && guard.is_binding()

@@ -21,11 +21,8 @@ use crate::state::RunState;
 /// notices a result that has changed.
 pub(crate) fn trials_to_repeat<'p>(plan: &'p Plan, state: &RunState) -> Vec<&'p PlanStep> {
     let has_begun_outage = |step: &PlanStep| {
-        let mut hosts = state
-            .steps
-            .get(&step.number)
-            .into_iter()
-            .flat_map(|step| step.hosts.values());
+        let mut hosts =
+            state.steps.get(&step.number).into_iter().flat_map(|step| step.hosts.values());
         hosts.any(|host| host.forward.may_have_changed()) && actions(step).any(is_outage)
     };
     let outage = plan.steps().filter(|step| has_begun_outage(step)).last();
@@ -46,17 +43,11 @@ pub(crate) fn is_repeatable_trial(plan: &Plan, step: &PlanStep) -> bool {
 
 fn is_outage(action: &Action) -> bool {
     matches!(action.service_state(), Some((_, ServiceState::Stopped)))
-        || matches!(
-            action,
-            Action::ArchiveDataDir { .. } | Action::RestoreDataDir { .. }
-        )
+        || matches!(action, Action::ArchiveDataDir { .. } | Action::RestoreDataDir { .. })
 }
 
 pub(crate) fn actions(step: &PlanStep) -> impl Iterator<Item = &Action> {
-    step.work
-        .iter()
-        .flat_map(|work| &work.actions)
-        .map(|planned| &planned.action)
+    step.work.iter().flat_map(|work| &work.actions).map(|planned| &planned.action)
 }
 
 /// The snapshot that this step uploads, if the next step begins with a trial that verifies it.
@@ -64,43 +55,23 @@ pub(crate) fn actions(step: &PlanStep) -> impl Iterator<Item = &Action> {
 /// Nothing may use the file or stop a member in between. The trial's failure also has to roll the
 /// run back, because `resume` wouldn't upload the file again.
 pub fn verified_next<'p>(plan: &'p Plan, step: &PlanStep, host: &HostName) -> Option<&'p str> {
-    let mut later = plan
-        .steps()
-        .filter(|other| other.number > step.number && other.skipped.is_none());
+    let mut later =
+        plan.steps().filter(|other| other.number > step.number && other.skipped.is_none());
     let trial_step = later.next()?;
-    let upload = step
-        .work
-        .iter()
-        .find(|work| work.host == *host)?
-        .actions
-        .last()?;
-    let trial = trial_step
-        .work
-        .iter()
-        .find(|work| work.host == *host)?
-        .actions
-        .first()?;
-    let Action::TrialRestore {
-        snapshot,
-        skip_hash_check: false,
-        ..
-    } = &trial.action
-    else {
+    let upload = step.work.iter().find(|work| work.host == *host)?.actions.last()?;
+    let trial = trial_step.work.iter().find(|work| work.host == *host)?.actions.first()?;
+    let Action::TrialRestore { snapshot, skip_hash_check: false, .. } = &trial.action else {
         return None;
     };
     let is_uploaded = matches!(&upload.action, Action::Upload { dest, .. } if dest == snapshot);
     let must_pass =
         trial_step.role.is_ordinary() && trial_step.on_unreachable != OnUnreachable::Skip;
-    let mut reversible = plan
-        .items
-        .iter()
-        .take_while(|item| !matches!(item, PlanItem::Irreversible { .. }));
+    let mut reversible =
+        plan.items.iter().take_while(|item| !matches!(item, PlanItem::Irreversible { .. }));
     let rolls_back = plan.on_failure != OnFailure::Pause
         && reversible
             .any(|item| matches!(item, PlanItem::Step(one) if one.number == trial_step.number));
-    let stops_member = trial_step
-        .work
-        .iter()
-        .any(|work| plan.planned_member_change(work).is_some());
+    let stops_member =
+        trial_step.work.iter().any(|work| plan.planned_member_change(work).is_some());
     (is_uploaded && must_pass && rolls_back && !stops_member).then_some(snapshot)
 }

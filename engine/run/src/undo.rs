@@ -26,16 +26,12 @@ pub(crate) fn undo_order(plan: &Plan) -> Vec<&PlanStep> {
 
 /// Steps are undone from the highest position down. One that reacts to another is right below it.
 fn undo_position(plan: &Plan, step: &PlanStep) -> (usize, Reverse<usize>) {
-    let cause = step
-        .role
-        .reacts_to
-        .and_then(|number| plan.steps().find(|cause| cause.number == number));
-    cause
-        .filter(|cause| cause.number < step.number)
-        .map_or((step.number, Reverse(0)), |cause| {
-            let (number, Reverse(depth)) = undo_position(plan, cause);
-            (number, Reverse(depth + 1))
-        })
+    let cause =
+        step.role.reacts_to.and_then(|number| plan.steps().find(|cause| cause.number == number));
+    cause.filter(|cause| cause.number < step.number).map_or((step.number, Reverse(0)), |cause| {
+        let (number, Reverse(depth)) = undo_position(plan, cause);
+        (number, Reverse(depth + 1))
+    })
 }
 
 /// The undo actions of all actions that changed something or may have, last action first.
@@ -86,8 +82,7 @@ pub(crate) fn steps_behind_undo(
 ) -> BTreeSet<usize> {
     let undo = HostUndo::remaining(plan, step, host, state);
     let own = undo.reverts.iter().map(|_| step.number);
-    own.chain(undo.restarts.iter().map(|restart| restart.step))
-        .collect()
+    own.chain(undo.restarts.iter().map(|restart| restart.step)).collect()
 }
 
 /// A restart, reload or reboot that an undo repeats.
@@ -110,10 +105,7 @@ struct HostUndo<'p> {
 
 impl<'p> HostUndo<'p> {
     fn remaining(plan: &'p Plan, step: &'p PlanStep, host: &HostName, state: &RunState) -> Self {
-        let progress = state
-            .steps
-            .get(&step.number)
-            .and_then(|s| s.hosts.get(host));
+        let progress = state.steps.get(&step.number).and_then(|s| s.hosts.get(host));
         Self::after_attempt(plan, step, host, state, progress.map_or(0, |p| p.undone))
     }
 
@@ -148,10 +140,7 @@ impl<'p> HostUndo<'p> {
         if first_change.is_some() {
             // Undone or not: they restarted services with this step's changes.
             for later in plan.steps().filter(|later| later.number > step.number) {
-                restarts.extend(service_undos(
-                    later,
-                    &effective_actions(later, host, state, 0),
-                ));
+                restarts.extend(service_undos(later, &effective_actions(later, host, state, 0)));
             }
             keep_first_of_each_service(&mut restarts);
         } else if !reacts {
@@ -159,19 +148,11 @@ impl<'p> HostUndo<'p> {
         }
         restarts.retain(|restart| is_restart(restart.action));
 
-        Self {
-            reverts,
-            restarts,
-            only_starts: first_change.is_none() && !reacts,
-        }
+        Self { reverts, restarts, only_starts: first_change.is_none() && !reacts }
     }
 
     fn into_actions(self, plan: &Plan) -> Vec<Action> {
-        let repeat = if self.only_starts {
-            as_start
-        } else {
-            Action::clone
-        };
+        let repeat = if self.only_starts { as_start } else { Action::clone };
         let mut actions = self.reverts;
         actions.extend(self.restarts.iter().map(|restart| repeat(restart.action)));
         actions.sort_by_key(|action| follows_restart(plan, action));
@@ -191,8 +172,7 @@ fn service_undos<'p>(
             has_failed: impact == Impact::Possible,
         })
     });
-    all.filter(|undo| undo.action.service_state().is_some() || undo.action.is_reboot())
-        .collect()
+    all.filter(|undo| undo.action.service_state().is_some() || undo.action.is_reboot()).collect()
 }
 
 /// The first action for a service after a change shows whether it ran with the change at all.
@@ -201,11 +181,7 @@ fn keep_first_of_each_service(restarts: &mut Vec<Restart<'_>>) {
     restarts.retain(|restart| {
         let unit = restart.action.service_state().map(|(unit, _)| unit);
         // A reload may not have read everything, so a restart after it counts as well.
-        if is_reload(restart.action) {
-            !seen.contains(&unit)
-        } else {
-            seen.insert(unit)
-        }
+        if is_reload(restart.action) { !seen.contains(&unit) } else { seen.insert(unit) }
     });
 }
 
@@ -215,10 +191,7 @@ fn follows_restart(plan: &Plan, action: &Action) -> bool {
         && plan.members.values().all(|member| !member.switches_to_tls)
         && matches!(
             action,
-            Action::ChangeCluster {
-                change: ClusterChange::UpdateMember { .. },
-                ..
-            }
+            Action::ChangeCluster { change: ClusterChange::UpdateMember { .. }, .. }
         )
 }
 
@@ -229,9 +202,7 @@ fn next_on_host<'p>(
     host: &HostName,
     state: &RunState,
 ) -> Option<(&'p PlanStep, HostUndo<'p>)> {
-    let rest = undo_order(plan)
-        .into_iter()
-        .skip_while(|other| other.number != step.number);
+    let rest = undo_order(plan).into_iter().skip_while(|other| other.number != step.number);
     rest.skip(1)
         .map(|other| (other, HostUndo::remaining(plan, other, host, state)))
         .find(|(_, undo)| undo.reverts.iter().any(Action::is_on_host))
@@ -246,18 +217,12 @@ fn restarting_step<'p>(
     state: &RunState,
     undo: &HostUndo<'_>,
 ) -> Option<&'p PlanStep> {
-    let needs_member = undo
-        .reverts
-        .iter()
-        .any(|action| follows_restart(plan, action));
+    let needs_member = undo.reverts.iter().any(|action| follows_restart(plan, action));
     if state.rollback.is_none() || undo.restarts.is_empty() || needs_member {
         return None;
     }
     let (next, next_undo) = next_on_host(plan, step, host, state)?;
-    let repeats_all = undo
-        .restarts
-        .iter()
-        .all(|restart| next_undo.restarts.contains(restart));
+    let repeats_all = undo.restarts.iter().all(|restart| next_undo.restarts.contains(restart));
 
     // The undo of a shell command may count on a running service, as one that ends a drain does. It
     // only goes first if a restart has failed, and nothing in the restart's own step explains that.
@@ -319,22 +284,14 @@ pub(crate) fn undone_before_start<'p>(
 
 /// The latest of these steps, with all of its hosts.
 fn latest_step<'p>(work: Vec<(&'p PlanStep, &HostName)>) -> Option<(&'p PlanStep, Vec<HostName>)> {
-    let latest = work
-        .iter()
-        .map(|(step, _)| *step)
-        .max_by_key(|step| step.number)?;
-    let own = work
-        .into_iter()
-        .filter(|(step, _)| step.number == latest.number);
+    let latest = work.iter().map(|(step, _)| *step).max_by_key(|step| step.number)?;
+    let own = work.into_iter().filter(|(step, _)| step.number == latest.number);
     Some((latest, own.map(|(_, host)| host.clone()).collect()))
 }
 
 /// Whether an action only changes files or kernel settings, and so needs no service to run.
 fn is_passive(action: &Action) -> bool {
-    action.is_on_host()
-        && action
-            .resources()
-            .all(|resource| passive_item(resource).is_some())
+    action.is_on_host() && action.resources().all(|resource| passive_item(resource).is_some())
 }
 
 /// Whether an undo action may overtake another. Changes of the same path are undone in reverse order.
@@ -346,11 +303,9 @@ fn may_precede(action: &Action, other: &Action) -> bool {
 
 fn changed_items(action: &Action) -> impl Iterator<Item = &str> {
     action.resources().filter_map(|resource| match resource {
-        Resource::DataDir { path, .. }
-        | Resource::Service {
-            manifest: Some((path, _)),
-            ..
-        } => Some(path),
+        Resource::DataDir { path, .. } | Resource::Service { manifest: Some((path, _)), .. } => {
+            Some(path)
+        }
         other => passive_item(other),
     })
 }
@@ -410,11 +365,7 @@ impl RunState {
     /// Whether an action writes a file with a password that the run has given to a user of etcd.
     /// etcd can't get the old password back, so the file has to keep the new one, too.
     pub fn holds_new_password(&self, action: &Action) -> bool {
-        let Action::WriteFile {
-            content: FileContent::Secret(file),
-            ..
-        } = action
-        else {
+        let Action::WriteFile { content: FileContent::Secret(file), .. } = action else {
             return false;
         };
         let sets_it = |resource: Resource<'_>| {
@@ -423,10 +374,8 @@ impl RunState {
         };
         self.plan.iter().flat_map(|plan| plan.steps()).any(|step| {
             step.work.iter().any(|work| {
-                let progress = self
-                    .steps
-                    .get(&step.number)
-                    .and_then(|state| state.hosts.get(&work.host));
+                let progress =
+                    self.steps.get(&step.number).and_then(|state| state.hosts.get(&work.host));
                 work.actions.iter().enumerate().any(|(index, planned)| {
                     planned.action.resources().any(sets_it)
                         && progress.is_some_and(|host| host.forward.impact(index) != Impact::None)

@@ -441,7 +441,5 @@ pub trait World: Observe {
 /// The digest of a journal's first line, which has the plan. It also tells the journals of two machines
 /// apart that have started the same saved plan.
 pub fn journal_id(text: &str) -> Option<String> {
-    Some(runbook_model::facts::sha256(
-        text.lines().next()?.as_bytes(),
-    ))
+    Some(runbook_model::facts::sha256(text.lines().next()?.as_bytes()))
 }

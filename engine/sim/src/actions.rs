@@ -100,11 +100,7 @@ async fn call_cluster(
     deadline: Instant,
 ) -> Option<Outcome> {
     match action {
-        Action::ChangeCluster {
-            change,
-            cluster_id,
-            through,
-        } => {
+        Action::ChangeCluster { change, cluster_id, through } => {
             let context = cluster_change::ChangeContext {
                 world,
                 order_context,
@@ -116,11 +112,7 @@ async fn call_cluster(
         }
         Action::RestoreKeys { restore, undo } => {
             let context = order_context;
-            Some(
-                SimulatedKeys { world, context }
-                    .restore(restore, *undo, deadline)
-                    .await,
-            )
+            Some(SimulatedKeys { world, context }.restore(restore, *undo, deadline).await)
         }
         _ => None,
     }
@@ -133,35 +125,17 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
     match action {
         Action::User { name, .. } => Ok(host.users.insert(name.clone())),
         Action::Directory { path, access } => Ok(make_dir(host, path, access)),
-        Action::WriteFile {
-            path,
-            content,
-            access,
-        } => write_file(host, order, path, content, access),
+        Action::WriteFile { path, content, access } => {
+            write_file(host, order, path, content, access)
+        }
         Action::CopyFile { path, copy } => copy_file(host, path, copy),
-        Action::Line {
-            path,
-            line,
-            pattern,
-            access,
-        } => Ok(set_line(
-            host,
-            order,
-            path,
-            (line.as_deref(), pattern.as_deref()),
-            access,
-        )),
+        Action::Line { path, line, pattern, access } => {
+            Ok(set_line(host, order, path, (line.as_deref(), pattern.as_deref()), access))
+        }
         Action::SetAccess { path, change, .. } => set_access(host, path, change),
         Action::Tree { path, change } => crate::trees::change(host, order, path, change),
-        Action::CopyOver {
-            source,
-            dest,
-            access,
-        } => copy_over(host, order, source, dest, access),
-        Action::RemoveFile {
-            path,
-            keeps_nothing,
-        } => {
+        Action::CopyOver { source, dest, access } => copy_over(host, order, source, dest, access),
+        Action::RemoveFile { path, keeps_nothing } => {
             if !keeps_nothing {
                 back_up(host, order, path);
             }
@@ -173,34 +147,26 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
         Action::RemoveCreated { path, .. } => remove_dir(host, path),
         Action::PutBack { path } => Ok(restore_backup(host, order, path)),
         Action::InstallPackages { packages } => Ok(install_packages(host, packages)),
-        Action::InstallArchive {
-            archive,
-            sha256,
-            bin_dir,
-            version,
-        } => install_archive(host, order, archive, sha256, bin_dir, version.as_deref()),
-        Action::CopyBinary {
-            from, source, dest, ..
-        } => copy_binary(model, name, order, from, source, dest),
+        Action::InstallArchive { archive, sha256, bin_dir, version } => {
+            install_archive(host, order, archive, sha256, bin_dir, version.as_deref())
+        }
+        Action::CopyBinary { from, source, dest, .. } => {
+            copy_binary(model, name, order, from, source, dest)
+        }
         Action::MoveDataDir { from, to, aside } => transfer::move_data_dir(host, from, to, aside),
         Action::Download { source, dest } => transfer::download(model, name, source, dest),
         Action::DaemonReload => Ok(false),
         Action::TrialRestore { .. } => data::trial_restore(host, action),
         Action::RemoveTrial { scratch } => Ok(host.files.remove(scratch).is_some()),
         Action::ArchiveDataDir { data_dir, aside } => data::archive_data_dir(host, data_dir, aside),
-        Action::ReinstateDataDir {
-            data_dir,
-            aside,
-            failed,
-        } => data::reinstate_data_dir(host, data_dir, aside, failed),
+        Action::ReinstateDataDir { data_dir, aside, failed } => {
+            data::reinstate_data_dir(host, data_dir, aside, failed)
+        }
         Action::RestoreDataDir { .. } => data::restore_data_dir(host, &order.run, action),
         Action::RehearseMember { dir, part } => data::rehearse(host, dir, part),
-        Action::StaticPod {
-            manifest,
-            aside,
-            state,
-            ..
-        } => move_manifest(host, manifest, aside, *state),
+        Action::StaticPod { manifest, aside, state, .. } => {
+            move_manifest(host, manifest, aside, *state)
+        }
         Action::Container { .. } | Action::Pod { .. } => {
             Err("simulated hosts have no containers".into())
         }
@@ -256,23 +222,17 @@ fn write_file(
 
 /// Simulated files have no group of their own, and directories no mode.
 pub(crate) fn set_access(host: &mut SimHost, path: &str, change: &AccessChange) -> ActionResult {
-    let (owner, mode) = match (
-        host.files.get_mut(path),
-        host.data.get_mut(path),
-        host.dirs.get_mut(path),
-    ) {
-        (Some(file), ..) => (&mut file.owner, Some(&mut file.mode)),
-        (_, Some(data), _) => (&mut data.owner, None),
-        (_, _, Some(owner)) => (owner, None),
-        _ => return Err(format!("{path}: no such file")),
-    };
-    let has_new_mode = mode
-        .zip(change.mode)
-        .is_some_and(|(mode, new)| std::mem::replace(mode, new) != new);
-    let has_new_owner = change
-        .owner
-        .as_ref()
-        .is_some_and(|new| std::mem::replace(owner, new.clone()) != *new);
+    let (owner, mode) =
+        match (host.files.get_mut(path), host.data.get_mut(path), host.dirs.get_mut(path)) {
+            (Some(file), ..) => (&mut file.owner, Some(&mut file.mode)),
+            (_, Some(data), _) => (&mut data.owner, None),
+            (_, _, Some(owner)) => (owner, None),
+            _ => return Err(format!("{path}: no such file")),
+        };
+    let has_new_mode =
+        mode.zip(change.mode).is_some_and(|(mode, new)| std::mem::replace(mode, new) != new);
+    let has_new_owner =
+        change.owner.as_ref().is_some_and(|new| std::mem::replace(owner, new.clone()) != *new);
     Ok(has_new_mode || has_new_owner)
 }
 
@@ -358,15 +318,7 @@ fn issue_certificates(model: &mut Model, dir: &str) -> bool {
 }
 
 fn upload(model: &mut Model, name: &HostName, action: &Action) -> ActionResult {
-    let Action::Upload {
-        source,
-        dest,
-        sha256,
-        size,
-        access,
-        ..
-    } = action
-    else {
+    let Action::Upload { source, dest, sha256, size, access, .. } = action else {
         return Ok(false);
     };
     // A member's certificates are in a subdirectory of the CA's directory.
@@ -388,10 +340,7 @@ fn upload(model: &mut Model, name: &HostName, action: &Action) -> ActionResult {
         (None, _) if issued() => control_file(source),
         (None, _) => return Err(format!("`{source}` doesn't exist")),
     };
-    if sha256
-        .as_ref()
-        .is_some_and(|expected| *expected != from.sha256)
-    {
+    if sha256.as_ref().is_some_and(|expected| *expected != from.sha256) {
         return Err(format!("`{source}` is not the file that was planned"));
     }
     let host = model.hosts.get_mut(name).ok_or("no such host")?;
@@ -416,9 +365,7 @@ fn back_up(host: &mut SimHost, order: &Order, path: &str) {
         file: host.files.get(path).cloned(),
         tool: host.tools.iter().find(|t| t.path == path).cloned(),
     };
-    host.backups
-        .entry(backup_key(order, path))
-        .or_insert(backup);
+    host.backups.entry(backup_key(order, path)).or_insert(backup);
 }
 
 pub(crate) fn backup_key(order: &Order, path: &str) -> (String, usize, String) {
@@ -432,8 +379,7 @@ fn restore_backup(host: &mut SimHost, order: &Order, path: &str) -> bool {
     let before = (host.files.get(path).cloned(), host.tools.clone());
     host.files.remove(path);
     host.tools.retain(|t| t.path != path);
-    host.files
-        .extend(backup.file.map(|file| (path.to_owned(), file)));
+    host.files.extend(backup.file.map(|file| (path.to_owned(), file)));
     host.tools.extend(backup.tool);
     before != (host.files.get(path).cloned(), host.tools.clone())
 }
@@ -470,10 +416,7 @@ fn install_archive(
     bin_dir: &str,
     version: Option<&str>,
 ) -> ActionResult {
-    let file = host
-        .files
-        .get(archive)
-        .ok_or_else(|| format!("`{archive}` doesn't exist"))?;
+    let file = host.files.get(archive).ok_or_else(|| format!("`{archive}` doesn't exist"))?;
     if file.sha256 != sha256 {
         return Err(format!("`{archive}` is not the archive that was planned"));
     }
@@ -498,9 +441,7 @@ fn copy_binary(
     let original = tools.find(|tool| tool.path == source);
     let copy = Tool {
         path: dest.to_owned(),
-        ..original
-            .cloned()
-            .ok_or_else(|| format!("no member has `{source}`"))?
+        ..original.cloned().ok_or_else(|| format!("no member has `{source}`"))?
     };
     let host = model.hosts.get_mut(name).ok_or("no such host")?;
     back_up(host, order, dest);

@@ -33,19 +33,13 @@ impl Model {
     pub(crate) fn alarms(&self, member: &MemberData) -> Vec<Alarm> {
         let corrupt = self
             .corrupt_members(member.cluster_id)
-            .map(|member_id| Alarm {
-                member_id,
-                kind: CORRUPT.to_owned(),
-            });
+            .map(|member_id| Alarm { member_id, kind: CORRUPT.to_owned() });
         let full = member.alarms.iter().copied().map(nospace_alarm);
         full.chain(corrupt).collect()
     }
 
     fn corrupt_members(&self, cluster: u64) -> impl Iterator<Item = u64> {
-        let own = self
-            .corrupt_alarms
-            .iter()
-            .filter(move |key| key.0 == cluster);
+        let own = self.corrupt_alarms.iter().filter(move |key| key.0 == cluster);
         own.map(|(_, id)| *id)
     }
 

@@ -72,10 +72,7 @@ impl Model {
     /// The running etcd process on a host.
     pub(crate) fn running_etcd(&self, host: &HostName) -> Option<&RunningEtcd> {
         let services = &self.hosts.get(host)?.services;
-        services
-            .values()
-            .filter(|s| s.running)
-            .find_map(|s| s.etcd.as_ref())
+        services.values().filter(|s| s.running).find_map(|s| s.etcd.as_ref())
     }
 
     /// The data of the running member on a host.
@@ -97,12 +94,7 @@ impl Model {
 
     pub(crate) fn running_member_mut(&mut self, host: &HostName) -> Option<&mut MemberData> {
         let dir = self.running_etcd(host)?.data_dir.clone();
-        self.hosts
-            .get_mut(host)?
-            .data
-            .get_mut(&dir)?
-            .member
-            .as_mut()
+        self.hosts.get_mut(host)?.data.get_mut(&dir)?.member.as_mut()
     }
 
     /// Hosts of running members of a cluster that can reach each other.
@@ -111,9 +103,7 @@ impl Model {
             .iter()
             .filter(|(name, host)| {
                 !host.isolated
-                    && self
-                        .running_member(name)
-                        .is_some_and(|m| m.cluster_id == cluster_id)
+                    && self.running_member(name).is_some_and(|m| m.cluster_id == cluster_id)
             })
             .map(|(name, _)| name.clone())
             .collect()
@@ -123,10 +113,7 @@ impl Model {
     /// bootstrap.
     pub(crate) fn log_position(&self, member: &MemberData) -> LogPosition {
         let known = self.raft.get(&member.key()).copied();
-        known.unwrap_or(LogPosition {
-            term: 1,
-            index: member.members.len() as u64,
-        })
+        known.unwrap_or(LogPosition { term: 1, index: member.members.len() as u64 })
     }
 
     /// The most up-to-date of these members: its member list counts. They must be connected with

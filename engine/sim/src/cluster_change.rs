@@ -50,9 +50,7 @@ impl ClusterApi for ChangeContext<'_> {
         host: &HostName,
         change: &AuthChange,
     ) -> Result<AuthState, FailedCall> {
-        self.world
-            .with(|model| model.auth_subject(host, change))
-            .map_err(failed_call)
+        self.world.with(|model| model.auth_subject(host, change)).map_err(failed_call)
     }
 
     async fn call(

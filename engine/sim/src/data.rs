@@ -31,29 +31,19 @@ fn read_snapshot(host: &SimHost, tool: &str, snapshot: &str) -> Result<Store, St
         .files
         .get(snapshot)
         .ok_or_else(|| format!("open {snapshot}: no such file or directory"))?;
-    file.snapshot
-        .clone()
-        .ok_or_else(|| "snapshot file integrity check failed".to_owned())
+    file.snapshot.clone().ok_or_else(|| "snapshot file integrity check failed".to_owned())
 }
 
 /// A file stands for a result that is kept. The real restore only uses it while the snapshot is
 /// unchanged, so the simulated one can always read the snapshot.
 pub(crate) fn trial_restore(host: &mut SimHost, action: &Action) -> ActionResult {
-    let Action::TrialRestore {
-        tool,
-        snapshot,
-        scratch,
-        kept_for,
-        ..
-    } = action
-    else {
+    let Action::TrialRestore { tool, snapshot, scratch, kept_for, .. } = action else {
         return Ok(false);
     };
     let was_kept = host.files.remove(scratch).is_some();
     read_snapshot(host, tool, snapshot)?;
     if kept_for.is_some() {
-        host.files
-            .insert(scratch.clone(), text_file("", 0o700, "root"));
+        host.files.insert(scratch.clone(), text_file("", 0o700, "root"));
     }
     Ok(kept_for.is_some() && !was_kept)
 }
@@ -119,11 +109,7 @@ pub(crate) fn restore_data_dir(host: &mut SimHost, run: &str, action: &Action) -
         && dir.member.is_some()
     {
         // The same run already restored it from the same snapshot.
-        if dir
-            .origin
-            .as_ref()
-            .is_some_and(|o| o.run == run && o == origin)
-        {
+        if dir.origin.as_ref().is_some_and(|o| o.run == run && o == origin) {
             return Ok(false);
         }
         return Err(format!("data-dir `{data_dir}` exists"));
@@ -138,10 +124,7 @@ pub(crate) fn restore_data_dir(host: &mut SimHost, run: &str, action: &Action) -
         .iter()
         .find(|m| m.name == *name)
         .ok_or_else(|| format!("couldn't find local name \"{name}\" in the initial cluster"))?;
-    if !peer_url
-        .split(',')
-        .all(|url| own.peer_urls.iter().any(|own| own == url))
-    {
+    if !peer_url.split(',').all(|url| own.peer_urls.iter().any(|own| own == url)) {
         return Err(format!(
             "--initial-cluster has {name}={} but missing from --initial-advertise-peer-urls={peer_url}",
             own.peer_urls.join(",")
@@ -155,11 +138,7 @@ pub(crate) fn restore_data_dir(host: &mut SimHost, run: &str, action: &Action) -
         store,
         ..MemberData::default()
     };
-    let dir = DataDir {
-        owner: owner.clone(),
-        member: Some(member),
-        origin: Some(origin.clone()),
-    };
+    let dir = DataDir { owner: owner.clone(), member: Some(member), origin: Some(origin.clone()) };
     host.data.insert(data_dir.clone(), dir);
     Ok(true)
 }
@@ -190,10 +169,7 @@ pub(crate) fn rehearse(host: &mut SimHost, dir: &str, part: &Rehearsal) -> Actio
             }
             let found = store.keys.len() as u64;
             if store.revision < *revision || keys.is_some_and(|keys| keys != found) {
-                return Err(format!(
-                    "the copy has {found} keys at revision {}",
-                    store.revision
-                ));
+                return Err(format!("the copy has {found} keys at revision {}", store.revision));
             }
             Ok(false)
         }
@@ -229,14 +205,7 @@ pub(crate) fn parse_initial_cluster(
 }
 
 pub(crate) fn save_snapshot(model: &mut Model, action: &Action) -> ActionResult {
-    let Action::SaveSnapshot {
-        member,
-        dest,
-        from_disk_with,
-        is_held,
-        ..
-    } = action
-    else {
+    let Action::SaveSnapshot { member, dest, from_disk_with, is_held, .. } = action else {
         return Ok(false);
     };
     if *is_held && model.control.contains_key(dest) {

@@ -79,11 +79,7 @@ impl Model {
         };
         // The model has no entries, so the last ones stand for the writes that aren't applied.
         let unapplied = (member.store.revision - store.revision).unsigned_abs();
-        let write = |index| LoggedWrite {
-            index,
-            term: position.term,
-            request: index,
-        };
+        let write = |index| LoggedWrite { index, term: position.term, request: index };
         let indexes = position.index - unapplied + 1..=position.index;
         let database = StoredDatabase {
             applied_index: applied.index,
@@ -121,29 +117,19 @@ impl Model {
 
     pub(crate) fn compare(&self, pair: &DatabasePair) -> Option<KeyEvidence> {
         let earlier = self.store_at(&pair.earlier)?;
-        Some(
-            self.store_at(&pair.later)?
-                .evidence_of(earlier, pair.revision),
-        )
+        Some(self.store_at(&pair.later)?.evidence_of(earlier, pair.revision))
     }
 
     pub(crate) fn search(&self, place: &SearchPlace, search: &Search) -> Option<Found> {
         let store = self.store_at(place)?;
-        let writes = search
-            .writes
-            .iter()
-            .map(|write| (write.clone(), store.presence(write)));
-        Some(Found {
-            writes: writes.collect(),
-            ..Found::default()
-        })
+        let writes = search.writes.iter().map(|write| (write.clone(), store.presence(write)));
+        Some(Found { writes: writes.collect(), ..Found::default() })
     }
 
     pub(crate) fn add_evidence(&self, host: &HostName, query: &EvidenceQuery, log: &mut LogFacts) {
         let member = self.member_on_disk(host, &query.data_dir);
         let damage = member.and_then(|member| member.damage);
-        log.notable
-            .extend(damage.map(|damage| format!("panic: {}", damage.message())));
+        log.notable.extend(damage.map(|damage| format!("panic: {}", damage.message())));
         let removal = member.filter(|member| self.removed.contains(&member.key()));
         log.notable.extend(
             removal.map(|_| "the member has been permanently removed from the cluster".to_owned()),

@@ -25,19 +25,12 @@ impl MemoryJournal {
     /// The same records, for a process that is killed when it writes record `kill_at` (from 0):
     /// right after writing it if `written` is set, otherwise right before.
     pub fn killed_at(&self, kill_at: usize, written: bool) -> Self {
-        Self {
-            records: self.records.clone(),
-            kill_at: Some(kill_at),
-            written,
-        }
+        Self { records: self.records.clone(), kill_at: Some(kill_at), written }
     }
 
     /// The same records, for a new process.
     pub fn reopen(&self) -> Self {
-        Self {
-            records: self.records.clone(),
-            ..Self::default()
-        }
+        Self { records: self.records.clone(), ..Self::default() }
     }
 
     pub fn records(&self) -> Vec<Record> {
@@ -66,11 +59,7 @@ impl Ledger for MemoryJournal {
             if full && !(self.written && self.kill_at == Some(seq)) {
                 return Err(Self::killed_error());
             }
-            records.push(Record {
-                seq: seq as u64,
-                at_ms,
-                event: event.clone(),
-            });
+            records.push(Record { seq: seq as u64, at_ms, event: event.clone() });
             if full {
                 return Err(Self::killed_error());
             }

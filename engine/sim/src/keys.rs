@@ -29,17 +29,12 @@ impl Model {
     /// The data that a read with quorum through this member sees.
     pub(crate) fn current_data(&self, through: &HostName) -> Result<&MemberData, EtcdError> {
         self.responding_voter(through)?;
-        let leader = self
-            .leader_of(through)
-            .and_then(|leader| self.running_member(leader));
+        let leader = self.leader_of(through).and_then(|leader| self.running_member(leader));
         leader.ok_or(EtcdError::NoAnswer)
     }
 
     fn saved_store(&self, path: &str) -> Result<&Store, String> {
-        let file = self
-            .control
-            .get(path)
-            .and_then(|file| file.snapshot.as_ref());
+        let file = self.control.get(path).and_then(|file| file.snapshot.as_ref());
         file.ok_or_else(|| format!("`{path}` isn't a valid snapshot"))
     }
 
@@ -48,22 +43,16 @@ impl Model {
         query: &KeyQuery,
         members: &[MemberSpec],
     ) -> Result<ComparedKeys, KeysProblem> {
-        let unusable = |why| KeysProblem::Source {
-            why,
-            help: "use another snapshot".to_owned(),
-        };
+        let unusable = |why| KeysProblem::Source { why, help: "use another snapshot".to_owned() };
         let saved = query
             .snapshot
             .as_ref()
             .map(|path| self.saved_store(path))
             .transpose()
             .map_err(unusable)?;
-        let live = members
-            .iter()
-            .find_map(|spec| self.current_data(&spec.host).ok());
-        let live = &live
-            .ok_or_else(|| KeysProblem::NoAnswer("no voter responds".to_owned()))?
-            .store;
+        let live = members.iter().find_map(|spec| self.current_data(&spec.host).ok());
+        let live =
+            &live.ok_or_else(|| KeysProblem::NoAnswer("no voter responds".to_owned()))?.store;
         let saved = saved.unwrap_or(live);
         let revision = query.revision.unwrap_or(saved.revision);
         if !(saved.compacted..=saved.revision).contains(&revision) {
@@ -87,13 +76,8 @@ fn keys_of(store: &Store, query: &KeyQuery, revision: i64) -> BTreeMap<KeyName, 
     let keys = store
         .known_keys_under(&query.prefix.0)
         .take_while(|key| !query.is_exact || key.len() == query.prefix.0.len());
-    keys.filter_map(|key| {
-        Some((
-            KeyName(key.into()),
-            (&store.stored_at(key, revision)?).into(),
-        ))
-    })
-    .collect()
+    keys.filter_map(|key| Some((KeyName(key.into()), (&store.stored_at(key, revision)?).into())))
+        .collect()
 }
 
 struct StoreAt(Store, i64);
@@ -158,9 +142,7 @@ impl KeyApi for SimulatedKeys<'_> {
     ) -> Result<(u64, Vec<Option<StoredKey>>), FailedCall> {
         self.world.with(|model| {
             let data = model.current_data(host).map_err(failed_call)?;
-            let found = keys
-                .iter()
-                .map(|key| data.store.stored_at(&text(&key.0), i64::MAX));
+            let found = keys.iter().map(|key| data.store.stored_at(&text(&key.0), i64::MAX));
             Ok((data.cluster_id, found.collect()))
         })
     }
@@ -197,19 +179,13 @@ impl KeyApi for SimulatedKeys<'_> {
                 return Ok(None);
             }
             let revisions = (store.revision + 1..).take(writes.len()).collect();
-            let texts = writes
-                .iter()
-                .map(|write| (text(&write.key.0), write.value.as_deref().map(text)));
+            let texts =
+                writes.iter().map(|write| (text(&write.key.0), write.value.as_deref().map(text)));
             let texts: Vec<_> = texts.collect();
-            let all: Vec<_> = texts
-                .iter()
-                .map(|(key, value)| (&**key, value.as_deref()))
-                .collect();
+            let all: Vec<_> = texts.iter().map(|(key, value)| (&**key, value.as_deref())).collect();
             model.write_all(host, &all)?;
             Ok(Some(revisions))
         };
-        self.world
-            .edit_for(self.context, write)
-            .map_err(failed_call)
+        self.world.edit_for(self.context, write).map_err(failed_call)
     }
 }

@@ -94,10 +94,10 @@ impl SimHost {
 
     pub(crate) fn kept_run(&self, run: &str, now_ms: i64) -> KeptRun {
         let stored = self.runs.get(run).cloned().unwrap_or_default();
-        let journals = stored.journals.into_iter().map(|(turn, text)| KeptJournal {
-            path: format!("journal.{turn}"),
-            text,
-        });
+        let journals = stored
+            .journals
+            .into_iter()
+            .map(|(turn, text)| KeptJournal { path: format!("journal.{turn}"), text });
         KeptRun {
             journal_id: None,
             lock: self.locks.values().find(|lock| lock.run == run).cloned(),

@@ -30,10 +30,7 @@ impl From<RevisionError> for EtcdError {
 
 /// The only kind of alarm that is simulated.
 pub(crate) fn nospace_alarm(member_id: u64) -> Alarm {
-    Alarm {
-        member_id,
-        kind: "NOSPACE".to_owned(),
-    }
+    Alarm { member_id, kind: "NOSPACE".to_owned() }
 }
 
 impl Model {
@@ -50,9 +47,7 @@ impl Model {
     ) -> Result<(), EtcdError> {
         let data = self.responding_voter(through)?;
         // Deletes are allowed: they free space.
-        let puts = writes
-            .iter()
-            .filter_map(|(key, value)| Some(key.len() + (*value)?.len()));
+        let puts = writes.iter().filter_map(|(key, value)| Some(key.len() + (*value)?.len()));
         let cost: u64 = puts.map(|bytes| REQUEST_OVERHEAD + bytes as u64).sum();
         if cost == 0 {
             return Ok(());
@@ -94,11 +89,7 @@ impl Model {
         self.commit(through, |data| data.store.compact(revision))??;
         for host in self.connected(cluster) {
             if let Some(process) = self.process_of(&host) {
-                let compaction = LastCompaction {
-                    process,
-                    revision,
-                    hash,
-                };
+                let compaction = LastCompaction { process, revision, hash };
                 self.compactions.insert(host, compaction);
             }
         }

@@ -62,23 +62,16 @@ struct VoterCount {
 
 impl VoterCount {
     fn new(members: &[Member], except: Option<u64>) -> Self {
-        let voters = members
-            .iter()
-            .filter(|m| !m.is_learner && Some(m.id) != except);
+        let voters = members.iter().filter(|m| !m.is_learner && Some(m.id) != except);
         let started = voters.clone().filter(|m| !m.name.is_empty()).count();
-        Self {
-            all: voters.count(),
-            started,
-        }
+        Self { all: voters.count(), started }
     }
 }
 
 impl Model {
     /// The member on a host, if it answers.
     pub(crate) fn responding_member(&self, host: &HostName) -> Result<&MemberData, EtcdError> {
-        let member = self
-            .running_member(host)
-            .ok_or(EtcdError::ConnectionRefused)?;
+        let member = self.running_member(host).ok_or(EtcdError::ConnectionRefused)?;
         if self.is_paused(host) || !self.is_ready(host) {
             return Err(EtcdError::NoAnswer);
         }
@@ -332,9 +325,7 @@ impl Model {
             _ => return Err(BAD_TRANSFEREE),
         }
         // If the new leader doesn't answer, it waits until the call times out.
-        let host = self
-            .host_of(data.cluster_id, to)
-            .ok_or(EtcdError::NoAnswer)?;
+        let host = self.host_of(data.cluster_id, to).ok_or(EtcdError::NoAnswer)?;
         let cluster = data.cluster_id;
         self.set_leader(cluster, host);
         self.converge();

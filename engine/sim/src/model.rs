@@ -279,12 +279,7 @@ impl ControlFile {
             total_keys: store.keys.len() as u64,
             live_keys: store.keys.len() as u64,
             has_hash: true,
-            alarms: store
-                .saved_alarms
-                .iter()
-                .copied()
-                .map(nospace_alarm)
-                .collect(),
+            alarms: store.saved_alarms.iter().copied().map(nospace_alarm).collect(),
             ..SnapshotFacts::default()
         }
     }
@@ -442,18 +437,13 @@ impl Model {
                 let image = HostImage {
                     files: host.files.clone(),
                     dirs: host.dirs.clone(),
-                    system: system::image(host)
-                        .into_iter()
-                        .chain(host.programs.image())
-                        .collect(),
+                    system: system::image(host).into_iter().chain(host.programs.image()).collect(),
                     services: host
                         .services
                         .iter()
                         .map(|(unit, service)| {
-                            let flags = ServiceFlags {
-                                running: service.running,
-                                enabled: service.enabled,
-                            };
+                            let flags =
+                                ServiceFlags { running: service.running, enabled: service.enabled };
                             (unit.clone(), flags)
                         })
                         .collect(),

@@ -48,12 +48,10 @@ impl Model {
             .map(|(_, url)| url)
             .collect();
         let connected = self.hosts.iter().filter(|(_, h)| !h.isolated);
-        connected
-            .filter_map(|(name, _)| self.running_member(name))
-            .find(|m| {
-                let listed = m.listed(&m.members);
-                listed.is_some_and(|l| l.peer_urls.iter().any(|u| others.contains(&u.as_str())))
-            })
+        connected.filter_map(|(name, _)| self.running_member(name)).find(|m| {
+            let listed = m.listed(&m.members);
+            listed.is_some_and(|l| l.peer_urls.iter().any(|u| others.contains(&u.as_str())))
+        })
     }
 
     fn bootstrap(&self, host: &HostName, settings: &Settings) -> Result<MemberData, String> {

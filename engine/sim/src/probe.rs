@@ -17,24 +17,16 @@ const MANIFESTS: &str = "/etc/kubernetes/manifests";
 /// All simulated hosts are close to each other.
 fn add_routes(request: &ProbeRequest, facts: &mut HostFacts) {
     for end in &request.routes {
-        facts
-            .routes
-            .entry(end.to_string())
-            .or_default()
-            .round_trip_ms = Some(1);
+        facts.routes.entry(end.to_string()).or_default().round_trip_ms = Some(1);
     }
 }
 
 fn add_files(host: &SimHost, request: &ProbeRequest, facts: &mut HostFacts) {
     for query in &request.files {
-        facts
-            .files
-            .insert(query.path.clone(), host.file_facts(&query.path));
+        facts.files.insert(query.path.clone(), host.file_facts(&query.path));
     }
     for path in &request.trees {
-        facts
-            .trees
-            .insert(path.clone(), crate::trees::facts(host, path));
+        facts.trees.insert(path.clone(), crate::trees::facts(host, path));
     }
     for path in &request.unread_files {
         let dir = host.dir_facts(path);
@@ -47,11 +39,7 @@ fn add_files(host: &SimHost, request: &ProbeRequest, facts: &mut HostFacts) {
                 ..FileFacts::default()
             }
         } else {
-            FileFacts {
-                sha256: None,
-                content: None,
-                ..host.file_facts(path)
-            }
+            FileFacts { sha256: None, content: None, ..host.file_facts(path) }
         };
         facts.files.entry(path.clone()).or_insert(found);
     }
@@ -82,20 +70,15 @@ impl Model {
         };
         add_files(host, request, &mut facts);
         // Each simulated user has a group of the same name.
-        let groups = request
-            .groups
-            .iter()
-            .filter(|group| *group == "root" || host.users.contains(*group));
+        let groups =
+            request.groups.iter().filter(|group| *group == "root" || host.users.contains(*group));
         facts.groups = groups.cloned().collect();
         for path in &request.dirs {
             facts.dirs.insert(path.clone(), host.dir_facts(path));
         }
         for path in &request.disks {
-            let disk = DiskFacts {
-                available: host.disk_free,
-                total: 64 << 30,
-                mount: "/".to_owned(),
-            };
+            let disk =
+                DiskFacts { available: host.disk_free, total: 64 << 30, mount: "/".to_owned() };
             facts.disks.insert(path.clone(), disk);
         }
         for port in &request.ports {
@@ -132,20 +115,15 @@ impl Model {
         if let Some(query) = &request.evidence {
             self.add_evidence(name, query, &mut facts.log);
         }
-        facts.lock = request
-            .cluster
-            .as_ref()
-            .and_then(|cluster| host.locks.get(cluster).cloned());
+        facts.lock = request.cluster.as_ref().and_then(|cluster| host.locks.get(cluster).cloned());
         Some(facts)
     }
 
     /// The facts about all files, directories, users, services and data directories of a host.
     pub(crate) fn all_facts(&self, name: &HostName) -> Option<HostFacts> {
         let host = self.hosts.get(name)?;
-        let files = host.files.keys().map(|path| FileQuery {
-            path: path.clone(),
-            content_limit: 0,
-        });
+        let files =
+            host.files.keys().map(|path| FileQuery { path: path.clone(), content_limit: 0 });
         let services = host.services.keys().map(|unit| ServiceQuery {
             unit: unit.clone(),
             manager: ServiceManager::Systemd,
@@ -191,10 +169,7 @@ impl Model {
         port: Option<u16>,
         query: MemberQuery,
     ) -> MemberProbe {
-        let silent = |cause, detail: &str| MemberProbe::Silent {
-            cause,
-            detail: detail.to_owned(),
-        };
+        let silent = |cause, detail: &str| MemberProbe::Silent { cause, detail: detail.to_owned() };
         let Some(host) = self.hosts.get(name).filter(|h| h.reachable) else {
             return silent(SilentCause::HostUnreachable, "the host doesn't respond");
         };
@@ -203,19 +178,14 @@ impl Model {
             return silent(SilentCause::Refused, "connection refused");
         };
         if self.is_paused(name) || self.slow_disk(name).is_some() || !self.is_ready(name) {
-            return silent(
-                SilentCause::Timeout,
-                "it accepted the request but didn't respond",
-            );
+            return silent(SilentCause::Timeout, "it accepted the request but didn't respond");
         }
         MemberProbe::Serving(Box::new(self.status(name, member, query)))
     }
 
     fn status(&self, name: &HostName, member: &MemberData, query: MemberQuery) -> MemberStatus {
-        let leader = self
-            .leader_of(name)
-            .and_then(|l| self.running_member(l))
-            .map_or(0, |l| l.member_id);
+        let leader =
+            self.leader_of(name).and_then(|l| self.running_member(l)).map_or(0, |l| l.member_id);
         let progress = self.log_position(member);
         let learner = member.is_learner();
         let bytes = |size: u64| i64::try_from(size).unwrap_or(i64::MAX);
@@ -233,11 +203,7 @@ impl Model {
             db_size_in_use: bytes(member.in_use()),
             is_learner: learner,
             revision: member.store.revision,
-            errors: if leader == 0 {
-                vec!["etcdserver: no leader".to_owned()]
-            } else {
-                Vec::new()
-            },
+            errors: if leader == 0 { vec!["etcdserver: no leader".to_owned()] } else { Vec::new() },
             // Its own member list, with or without a leader.
             members: (!learner).then(|| member.members.clone()),
             alarms: self.alarms(member),
@@ -282,58 +248,40 @@ impl Model {
                 None => store.hash_at(at, since)?,
             },
             revision: if at == 0 { store.revision } else { at },
-            compact_revision: if store.compacted == 0 {
-                -1
-            } else {
-                store.compacted
-            },
+            compact_revision: if store.compacted == 0 { -1 } else { store.compacted },
         })
     }
 }
 
 impl SimHost {
     fn running(&self) -> impl Iterator<Item = (&Service, &RunningEtcd)> {
-        self.services
-            .values()
-            .filter(|s| s.running)
-            .filter_map(|s| Some((s, s.etcd.as_ref()?)))
+        self.services.values().filter(|s| s.running).filter_map(|s| Some((s, s.etcd.as_ref()?)))
     }
 
     /// The process that listens on a port.
     pub(crate) fn listener(&self, port: u16) -> Option<Listener> {
         self.running()
             .find(|(_, e)| e.client_port == port || e.peer_port == port)
-            .map(|(service, _)| Listener {
-                command: "etcd".to_owned(),
-                pid: 100 + service.starts,
-            })
+            .map(|(service, _)| Listener { command: "etcd".to_owned(), pid: 100 + service.starts })
     }
 
     /// Facts about disks and network, and measured fsync times.
     fn hardware(&self, request: &ProbeRequest, facts: &mut HostFacts) {
         for path in &request.media {
-            let flash = BlockDevice {
-                name: "nvme0n1".to_owned(),
-                rotational: Some(false),
-            };
+            let flash = BlockDevice { name: "nvme0n1".to_owned(), rotational: Some(false) };
             facts.media.insert(path.clone(), vec![flash]);
         }
         for address in &request.links {
-            let link = LinkFacts {
-                interface: "eth0".to_owned(),
-                mbit: Some(10_000),
-            };
+            let link = LinkFacts { interface: "eth0".to_owned(), mbit: Some(10_000) };
             facts.links.insert(address.clone(), link);
         }
         let requested = request.measured_by.as_ref();
-        facts.fsync = requested
-            .filter(|run| self.measured_by.contains(*run))
-            .map(|_| FsyncFacts {
-                dir: "/var/lib".to_owned(),
-                count: 500,
-                p99_us: self.fsync_us,
-                max_us: 2 * self.fsync_us,
-            });
+        facts.fsync = requested.filter(|run| self.measured_by.contains(*run)).map(|_| FsyncFacts {
+            dir: "/var/lib".to_owned(),
+            count: 500,
+            p99_us: self.fsync_us,
+            max_us: 2 * self.fsync_us,
+        });
     }
 
     fn processes(&self) -> Vec<EtcdProcess> {
@@ -361,15 +309,7 @@ impl SimHost {
                 ..FileFacts::default()
             });
         };
-        let File {
-            content,
-            target,
-            sha256,
-            size,
-            mode,
-            owner,
-            ..
-        } = file.clone();
+        let File { content, target, sha256, size, mode, owner, .. } = file.clone();
         FileFacts {
             kind: match target {
                 Some(_) => FileKind::Link,
@@ -426,28 +366,17 @@ impl SimHost {
         }
         let exists = self.files.contains_key(&unit_path(unit));
         match self.services.get(unit) {
-            None => ServiceFacts {
-                exists,
-                active: "inactive".to_owned(),
-                ..ServiceFacts::default()
-            },
+            None => {
+                ServiceFacts { exists, active: "inactive".to_owned(), ..ServiceFacts::default() }
+            }
             Some(service) => ServiceFacts {
                 data_outside_volumes: None,
                 has_dynamic_user: false,
                 exists: true,
                 enabled: service.enabled,
                 lacks_reload: false,
-                active: if service.running {
-                    "active"
-                } else {
-                    "inactive"
-                }
-                .to_owned(),
-                pid: if service.running {
-                    100 + service.starts
-                } else {
-                    0
-                },
+                active: if service.running { "active" } else { "inactive" }.to_owned(),
+                pid: if service.running { 100 + service.starts } else { 0 },
                 restarts: 0,
                 sources: Vec::new(),
                 removed_file: None,
@@ -461,23 +390,11 @@ impl SimHost {
 
     fn data_facts(&self, path: &str) -> DataDirFacts {
         let prefix = format!("{path}.");
-        let mut aside: Vec<_> = self
-            .data
-            .keys()
-            .filter(|p| p.starts_with(&prefix))
-            .cloned()
-            .collect();
+        let mut aside: Vec<_> =
+            self.data.keys().filter(|p| p.starts_with(&prefix)).cloned().collect();
         aside.reverse();
-        let Some(DataDir {
-            owner,
-            member,
-            origin,
-        }) = self.data.get(path)
-        else {
-            return DataDirFacts {
-                aside,
-                ..DataDirFacts::default()
-            };
+        let Some(DataDir { owner, member, origin }) = self.data.get(path) else {
+            return DataDirFacts { aside, ..DataDirFacts::default() };
         };
         DataDirFacts {
             exists: true,
@@ -494,8 +411,5 @@ impl SimHost {
 
 /// The path of a unit file that an administrator installed.
 pub(crate) fn unit_path(unit: &str) -> String {
-    format!(
-        "/etc/systemd/system/{}",
-        runbook_model::systemd::unit_name(unit)
-    )
+    format!("/etc/systemd/system/{}", runbook_model::systemd::unit_name(unit))
 }

@@ -44,25 +44,18 @@ impl Programs {
     fn given_for(&self, script: &str) -> Option<&Option<String>> {
         let found = self.given.iter().rfind(|(text, _)| script.contains(text));
         // Tests only speak of the runbook's own programs.
-        found
-            .filter(|_| script != NOTHING_PENDING_SCRIPT)
-            .map(|(_, output)| output)
+        found.filter(|_| script != NOTHING_PENDING_SCRIPT).map(|(_, output)| output)
     }
 
     pub(crate) fn end_of(&self, script: &str) -> ProgramEnd {
         let output = match self.given_for(script) {
             Some(None) => {
-                return ProgramEnd::Failed {
-                    status: 1,
-                    error: String::new(),
-                };
+                return ProgramEnd::Failed { status: 1, error: String::new() };
             }
             Some(Some(output)) => output.as_str(),
             None => DEFAULT_OUTPUT,
         };
-        ProgramEnd::Succeeded {
-            output: output.into(),
-        }
+        ProgramEnd::Succeeded { output: output.into() }
     }
 }
 
@@ -70,17 +63,9 @@ impl Model {
     /// The results of a condition's commands `on here`.
     pub(crate) fn control_node_facts(&self, programs: &[Program]) -> HostFacts {
         let nothing_given = Programs::default();
-        let known = self
-            .hosts
-            .get(&HostName::here())
-            .map_or(&nothing_given, |host| &host.programs);
-        let ends = programs
-            .iter()
-            .map(|program| (program.clone(), known.end_of(&program.script)));
-        HostFacts {
-            programs: ends.collect(),
-            ..HostFacts::default()
-        }
+        let known = self.hosts.get(&HostName::here()).map_or(&nothing_given, |host| &host.programs);
+        let ends = programs.iter().map(|program| (program.clone(), known.end_of(&program.script)));
+        HostFacts { programs: ends.collect(), ..HostFacts::default() }
     }
 
     /// Lets the hosts know which undo belongs to which program: orders don't say that. Also adds the
@@ -94,17 +79,13 @@ impl Model {
                 let Some(host) = self.hosts.get_mut(&work.host) else {
                     continue;
                 };
-                let programs = work
-                    .actions
-                    .iter()
-                    .filter(|a| matches!(a.action, Action::Shell { .. }));
-                host.programs
-                    .undos
-                    .extend(programs.map(|planned| DeclaredUndo {
-                        step: step.number,
-                        program: planned.action.clone(),
-                        undo: planned.undo.clone(),
-                    }));
+                let programs =
+                    work.actions.iter().filter(|a| matches!(a.action, Action::Shell { .. }));
+                host.programs.undos.extend(programs.map(|planned| DeclaredUndo {
+                    step: step.number,
+                    program: planned.action.clone(),
+                    undo: planned.undo.clone(),
+                }));
             }
         }
     }
@@ -112,32 +93,16 @@ impl Model {
 
 /// Names the effect of a program with a `check`.
 pub(crate) fn checked_effect(action: &Action) -> Option<String> {
-    let Action::Shell {
-        script,
-        env,
-        check: Some(_),
-        ..
-    } = action
-    else {
+    let Action::Shell { script, env, check: Some(_), .. } = action else {
         return None;
     };
-    let program = Program {
-        script: script.clone(),
-        env: env.clone(),
-    };
+    let program = Program { script: script.clone(), env: env.clone() };
     Some(format!("the effect of `{program}`"))
 }
 
 /// Carries out a `shell` action.
 pub(crate) fn run(host: &mut SimHost, action: &Action, is_undo: bool) -> ActionResult {
-    let Action::Shell {
-        script,
-        creates,
-        check,
-        read_only,
-        ..
-    } = action
-    else {
+    let Action::Shell { script, creates, check, read_only, .. } = action else {
         return Ok(false);
     };
     let programs = &mut host.programs;
@@ -155,11 +120,7 @@ pub(crate) fn run(host: &mut SimHost, action: &Action, is_undo: bool) -> ActionR
     }
     if !read_only {
         programs.effects.extend(effect);
-        host.files.extend(
-            creates
-                .clone()
-                .map(|path| (path, text_file("", 0o644, "root"))),
-        );
+        host.files.extend(creates.clone().map(|path| (path, text_file("", 0o644, "root"))));
     }
     Ok(!read_only)
 }
@@ -181,25 +142,18 @@ pub(crate) fn reports(host: &SimHost, order: &Order) -> Vec<ProgramReport> {
             }
         }
         (action, Outcome::Done { .. }) => action.resources().find_map(|resource| match resource {
-            Resource::DataDir {
-                kept_as: Some(path),
-                ..
-            } if host.data.contains_key(path) => Some(ProgramReport {
-                action: index,
-                kept: Some(path.to_owned()),
-                ..ProgramReport::default()
-            }),
+            Resource::DataDir { kept_as: Some(path), .. } if host.data.contains_key(path) => {
+                Some(ProgramReport {
+                    action: index,
+                    kept: Some(path.to_owned()),
+                    ..ProgramReport::default()
+                })
+            }
             _ => None,
         }),
         _ => None,
     };
-    order
-        .actions
-        .iter()
-        .zip(outcomes)
-        .enumerate()
-        .filter_map(report)
-        .collect()
+    order.actions.iter().zip(outcomes).enumerate().filter_map(report).collect()
 }
 
 /// The action as the plan has it, without the values of earlier programs.
@@ -208,11 +162,8 @@ fn as_planned(action: &Action) -> Action {
     if let Action::Shell { env, late, .. } = &mut action {
         late.follows_change = false;
         env.retain(|(name, _)| late.inputs.iter().all(|input| input.variable != *name));
-        late.secrets.retain(|secret| {
-            late.inputs
-                .iter()
-                .all(|input| input.variable != secret.variable)
-        });
+        late.secrets
+            .retain(|secret| late.inputs.iter().all(|input| input.variable != secret.variable));
     }
     action
 }
@@ -225,13 +176,8 @@ pub(crate) fn undo(host: &mut SimHost, step: usize, action: &Action) {
             host.programs.effects.remove(&effect);
         }
         // What other verbs do to the file is known.
-        if let (
-            Action::Shell { .. },
-            Action::Shell {
-                creates: Some(path),
-                ..
-            },
-        ) = (action, &declared.program)
+        if let (Action::Shell { .. }, Action::Shell { creates: Some(path), .. }) =
+            (action, &declared.program)
         {
             host.files.remove(path);
         }

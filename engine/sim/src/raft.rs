@@ -63,10 +63,7 @@ impl Model {
         let host = self.hosts.get(name)?;
         let mut services = host.services.values();
         let service = services.find(|s| s.running && s.etcd.is_some())?;
-        Some(ProcessRun {
-            boot: host.boot,
-            start: service.starts,
-        })
+        Some(ProcessRun { boot: host.boot, start: service.starts })
     }
 
     /// Whether a member serves clients. It does after it has published its name through a leader
@@ -95,10 +92,7 @@ impl Model {
     /// The host of a member, if it is running and connected.
     pub(crate) fn host_of(&self, cluster: u64, member: u64) -> Option<HostName> {
         let mut up = self.connected(cluster).into_iter();
-        up.find(|h| {
-            self.running_member(h)
-                .is_some_and(|m| m.member_id == member)
-        })
+        up.find(|h| self.running_member(h).is_some_and(|m| m.member_id == member))
     }
 
     /// Makes a member the leader of a new term.
@@ -126,11 +120,7 @@ impl Model {
             let by = self.current_order.clone();
             let last_fault = self.last_fault_ms;
             let unforeseen = by.as_ref().is_some_and(|b| last_fault >= Some(b.since_ms));
-            self.quorum_losses.push(QuorumLoss {
-                cluster,
-                by,
-                unforeseen,
-            });
+            self.quorum_losses.push(QuorumLoss { cluster, by, unforeseen });
         }
     }
 
@@ -163,11 +153,7 @@ impl Model {
         let behind: Vec<_> = up.iter().filter(differs).cloned().collect();
         let copy = (!behind.is_empty()).then(|| log.clone());
         for host in &up {
-            self.replicate_to(
-                host,
-                copy.as_ref().filter(|_| behind.contains(host)),
-                progress,
-            );
+            self.replicate_to(host, copy.as_ref().filter(|_| behind.contains(host)), progress);
         }
     }
 
@@ -274,9 +260,7 @@ impl Model {
 
     /// Stops members that the others no longer list. Returns whether there were any.
     fn stop_removed_members(&mut self, up: &[HostName]) -> bool {
-        let Some(newest) = self
-            .authoritative_member(up)
-            .filter(|_| !self.removed.is_empty())
+        let Some(newest) = self.authoritative_member(up).filter(|_| !self.removed.is_empty())
         else {
             return false;
         };

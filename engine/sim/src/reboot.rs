@@ -25,8 +25,7 @@ pub(crate) async fn reboot(
         let host = model.hosts.get_mut(name)?;
         let receipt = host.receipts.get_mut(&ReceiptKey::from(order))?;
         // What was undone may be done again, and the other way around.
-        host.reboots
-            .retain(|(_, step, undo, _)| *step != order.step || *undo == order.undo);
+        host.reboots.retain(|(_, step, undo, _)| *step != order.step || *undo == order.undo);
         let mark = (order.run.clone(), order.step, order.undo, index);
         if receipt.boot != host.boot || !host.reboots.insert(mark) {
             return None;

@@ -24,12 +24,7 @@ pub struct StoredReceipt {
 
 impl From<&Order> for ReceiptKey {
     fn from(order: &Order) -> Self {
-        Self {
-            run: order.run.clone(),
-            step: order.step,
-            attempt: order.attempt,
-            undo: order.undo,
-        }
+        Self { run: order.run.clone(), step: order.step, attempt: order.attempt, undo: order.undo }
     }
 }
 
@@ -46,9 +41,8 @@ impl SimHost {
         }
         let mut outcomes = receipt.outcomes.clone();
         if outcomes.len() < order.actions.len() {
-            outcomes.push(Outcome::Unknown {
-                reason: "the host restarted while it ran".to_owned(),
-            });
+            outcomes
+                .push(Outcome::Unknown { reason: "the host restarted while it ran".to_owned() });
         }
         outcomes.resize(order.actions.len(), Outcome::NotStarted);
         Receipt::Ended(outcomes)

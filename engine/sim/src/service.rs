@@ -23,15 +23,7 @@ pub(crate) async fn set_state(
     action: &Action,
 ) -> ActionResult {
     let host = &order.host;
-    let Action::Service {
-        unit,
-        process,
-        state,
-        enabled,
-        wait_s,
-        ..
-    } = action
-    else {
+    let Action::Service { unit, process, state, enabled, wait_s, .. } = action else {
         return Ok(false);
     };
     let running = world.with(|m| is_running(m, host, unit));
@@ -100,10 +92,7 @@ pub(crate) fn is_running(model: &Model, host: &HostName, unit: &str) -> bool {
 }
 
 fn clear_failed(model: &mut Model, host: &HostName, unit: &str) {
-    let service = model
-        .hosts
-        .get_mut(host)
-        .and_then(|h| h.services.get_mut(unit));
+    let service = model.hosts.get_mut(host).and_then(|h| h.services.get_mut(unit));
     if let Some(service) = service {
         service.failed = false;
     }
@@ -214,18 +203,12 @@ fn start_etcd(
     name: &HostName,
     command: &EtcdCommand,
 ) -> Result<RunningEtcd, String> {
-    let EtcdCommand {
-        binary,
-        config,
-        user,
-    } = command;
+    let EtcdCommand { binary, config, user } = command;
     let user = user.as_deref();
     let host = model.hosts.get(name).ok_or("no such host")?;
     let tool = host.tools.iter().find(|t| t.path == *binary);
-    let version = tool
-        .ok_or_else(|| format!("{binary}: no such file or directory"))?
-        .version
-        .clone();
+    let version =
+        tool.ok_or_else(|| format!("{binary}: no such file or directory"))?.version.clone();
     let file = host.files.get(config);
     let file = file.ok_or_else(|| format!("{config}: no such file or directory"))?;
     let settings = process_settings(file.content.as_deref().unwrap_or_default());
@@ -242,20 +225,14 @@ fn start_etcd(
     };
     // The peer certificates are also read if the member listens over plain http: it may connect to
     // others over https.
-    if let Some(path) = settings
-        .files()
-        .find(|path| !host.files.contains_key(*path))
-    {
+    if let Some(path) = settings.files().find(|path| !host.files.contains_key(*path)) {
         return Err(format!("open {path}: no such file or directory"));
     }
     if host.listener(etcd.client_port).is_some() || host.listener(etcd.peer_port).is_some() {
         return Err("bind: address already in use".to_owned());
     }
     check_owner(host, &etcd.data_dir, user)?;
-    let known = host
-        .data
-        .get(&etcd.data_dir)
-        .and_then(|d| d.member.as_ref());
+    let known = host.data.get(&etcd.data_dir).and_then(|d| d.member.as_ref());
     match known {
         Some(member) => {
             if let Some(damage) = member.damage {
@@ -271,10 +248,7 @@ fn start_etcd(
             let dir = host
                 .data
                 .entry(etcd.data_dir.clone())
-                .or_insert_with(|| DataDir {
-                    owner,
-                    ..DataDir::default()
-                });
+                .or_insert_with(|| DataDir { owner, ..DataDir::default() });
             dir.member = Some(fresh);
         }
     }
@@ -292,8 +266,5 @@ fn check_owner(host: &SimHost, data_dir: &str, user: Option<&str>) -> Result<(),
 
 fn port_of(url: &str, default: u16) -> u16 {
     let first = url.split(',').next().unwrap_or_default();
-    first
-        .rsplit_once(':')
-        .and_then(|(_, port)| port.parse().ok())
-        .unwrap_or(default)
+    first.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or(default)
 }

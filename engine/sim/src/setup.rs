@@ -104,10 +104,8 @@ fn bin_dir(spec: &MemberSpec) -> &str {
 /// Creates the parent directories of all files and data directories.
 fn add_parents(host: &mut SimHost) {
     let paths = host.files.keys().chain(host.data.keys());
-    let parents = paths.flat_map(|path| {
-        path.rmatch_indices('/')
-            .map(|(end, _)| path.split_at(end).0)
-    });
+    let parents =
+        paths.flat_map(|path| path.rmatch_indices('/').map(|(end, _)| path.split_at(end).0));
     let parents = parents.filter(|dir| !dir.is_empty()).map(str::to_owned);
     let parents: Vec<String> = parents.collect();
     for dir in parents {
@@ -127,10 +125,7 @@ fn add_certificates(host: &mut SimHost, spec: &MemberSpec) {
     host.dirs.insert(spec.pki_dir.clone(), "root".to_owned());
     for (name, mode) in files {
         let file = text_file(&format!("{name} of {}", spec.name), mode, &spec.user);
-        let file = File {
-            content: None,
-            ..file
-        };
+        let file = File { content: None, ..file };
         host.files.insert(format!("{}/{name}", spec.pki_dir), file);
     }
 }
@@ -138,8 +133,7 @@ fn add_certificates(host: &mut SimHost, spec: &MemberSpec) {
 impl SimHost {
     /// Creates a text file of root, and its directory.
     pub fn put_file(&mut self, path: &str, text: &str) {
-        self.files
-            .insert(path.to_owned(), text_file(text, 0o644, "root"));
+        self.files.insert(path.to_owned(), text_file(text, 0o644, "root"));
         add_parents(self);
     }
 }
@@ -172,10 +166,7 @@ impl Model {
     pub fn bare(specs: &BTreeMap<HostName, MemberSpec>) -> Self {
         let mut model = Self::default();
         for (name, spec) in specs {
-            let mut host = SimHost {
-                address: spec.address.clone(),
-                ..SimHost::default()
-            };
+            let mut host = SimHost { address: spec.address.clone(), ..SimHost::default() };
             add_tools(&mut host, bin_dir(spec), "3.5.16");
             host.users.insert(spec.user.clone());
             model.hosts.insert(name.clone(), host);
@@ -185,21 +176,14 @@ impl Model {
 
     /// A healthy running cluster of these members, with this data.
     pub fn formed(specs: &BTreeMap<HostName, MemberSpec>, store: &Store) -> Self {
-        let specs = &specs
-            .iter()
-            .map(|(host, spec)| (host.clone(), spec.before_tls()))
-            .collect();
+        let specs = &specs.iter().map(|(host, spec)| (host.clone(), spec.before_tls())).collect();
         let mut model = Self::bare(specs);
-        let initial: Vec<_> = specs
-            .values()
-            .map(|s| format!("{}={}", s.name, s.peer_url()))
-            .collect();
+        let initial: Vec<_> =
+            specs.values().map(|s| format!("{}={}", s.name, s.peer_url())).collect();
         let initial = initial.join(",");
         let mut members = parse_initial_cluster(&initial, TOKEN).unwrap_or_default();
         for member in &mut members {
-            member.is_learner = specs
-                .values()
-                .any(|s| s.is_learner && s.name == member.name);
+            member.is_learner = specs.values().any(|s| s.is_learner && s.name == member.name);
         }
         let cluster_id = ids::cluster_id(TOKEN, &initial).unwrap_or_default();
         for (name, spec) in specs {
@@ -207,8 +191,7 @@ impl Model {
                 continue;
             };
             let config = config_text(spec, &initial, TOKEN, "existing");
-            host.files
-                .insert(spec.config.clone(), text_file(&config, 0o644, "root"));
+            host.files.insert(spec.config.clone(), text_file(&config, 0o644, "root"));
             let systemd = spec.manager == ServiceManager::Systemd;
             if systemd {
                 let unit = text_file(&unit_text(spec), 0o644, "root");

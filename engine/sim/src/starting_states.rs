@@ -51,27 +51,15 @@ pub fn starting_states(conditions: &StartingConditions) -> Vec<(&'static str, Mo
         if lost < specs.len() {
             states.push(("a majority down", with_members_down(&healthy, specs, lost)));
         }
-        states.push((
-            "every member down",
-            with_members_down(&healthy, specs, specs.len()),
-        ));
+        states.push(("every member down", with_members_down(&healthy, specs, specs.len())));
         if specs.len() > 1 {
             states.push(("a host that isn't a member yet", with_bare_host(specs)));
-            states.push((
-                "a member of a former cluster",
-                with_former_member(&healthy, specs),
-            ));
+            states.push(("a member of a former cluster", with_former_member(&healthy, specs)));
         }
         states.push(("a database over its quota", over_quota(specs)));
-        states.push((
-            "members of an older minor version",
-            with_older_version(&healthy),
-        ));
+        states.push(("members of an older minor version", with_older_version(&healthy)));
         if peers_over_tls(specs.values()) {
-            states.push((
-                "members that use http between peers",
-                with_http_peers(specs),
-            ));
+            states.push(("members that use http between peers", with_http_peers(specs)));
         }
     }
     for (_, model) in &mut states {
@@ -136,10 +124,7 @@ fn with_former_member(before: &Model, specs: &BTreeMap<HostName, MemberSpec>) ->
 /// since.
 fn with_older_version(model: &Model) -> Model {
     let mut model = model.clone();
-    let services = model
-        .hosts
-        .values_mut()
-        .flat_map(|h| h.services.values_mut());
+    let services = model.hosts.values_mut().flat_map(|h| h.services.values_mut());
     for etcd in services.filter_map(|s| s.etcd.as_mut()) {
         "3.4.23".clone_into(&mut etcd.version);
     }
@@ -190,12 +175,7 @@ pub(crate) fn add_conditions(model: &mut Model, conditions: &StartingConditions)
     for (name, units) in &conditions.units {
         let host = model.hosts.entry(name.clone()).or_default();
         for unit in units {
-            let service = Service {
-                running: true,
-                enabled: true,
-                starts: 1,
-                ..Service::default()
-            };
+            let service = Service { running: true, enabled: true, starts: 1, ..Service::default() };
             host.services.insert(unit.clone(), service);
         }
     }

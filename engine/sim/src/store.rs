@@ -55,9 +55,7 @@ impl History {
     /// The revision of the key's last write up to `revision`.
     fn last_write(&self, key: &str, revision: i64) -> Option<i64> {
         let all = self.revisions.get(key)?;
-        all[..all.partition_point(|at| *at <= revision)]
-            .last()
-            .copied()
+        all[..all.partition_point(|at| *at <= revision)].last().copied()
     }
 }
 
@@ -80,16 +78,12 @@ pub(crate) enum RevisionError {
 
 impl Store {
     pub fn empty() -> Self {
-        Self {
-            revision: 1,
-            ..Self::default()
-        }
+        Self { revision: 1, ..Self::default() }
     }
 
     /// The same data, as if no key with this prefix had ever been written.
     pub(crate) fn without(mut self, prefix: &[u8]) -> Self {
-        self.keys
-            .retain(|key, _| !key.as_bytes().starts_with(prefix));
+        self.keys.retain(|key, _| !key.as_bytes().starts_with(prefix));
         Arc::make_mut(&mut self.history)
             .retain(|_, write| !write.key.as_bytes().starts_with(prefix));
         self
@@ -103,11 +97,7 @@ impl Store {
     /// HashKV: the hash of all data up to a revision; zero means the newest. `since`: how many
     /// revisions after the compacted one the first hash is available.
     pub(crate) fn hash_at(&self, revision: i64, since: i64) -> Option<u32> {
-        let retained = if self.compacted == 0 {
-            1
-        } else {
-            self.compacted + since
-        };
+        let retained = if self.compacted == 0 { 1 } else { self.compacted + since };
         match revision {
             0 => Some(self.hash()),
             r if (retained..=self.revision).contains(&r) => Some(self.hash_up_to(r)),
@@ -146,9 +136,7 @@ impl Store {
         let before = self.stored_at(key, self.revision);
         self.revision += 1;
         let write = Write {
-            created: before
-                .as_ref()
-                .map_or(self.revision, |before| before.create_revision),
+            created: before.as_ref().map_or(self.revision, |before| before.create_revision),
             version: before.map_or(0, |before| before.version) + 1,
             key: key.to_owned(),
             value: value.map(str::to_owned),
@@ -171,18 +159,11 @@ impl Store {
 
     /// Where it ends, for a comparison with other copies.
     pub(crate) fn describe(&self) -> StoredDatabase {
-        let writes = self
-            .history
-            .writes
-            .iter()
-            .filter(|(_, w)| !w.key.starts_with(PROBE_PREFIX));
+        let writes = self.history.writes.iter().filter(|(_, w)| !w.key.starts_with(PROBE_PREFIX));
         let last = writes.rev().take(8).map(|(revision, write)| stored::Write {
             revision: Some(*revision),
             key: KeyName(write.key.clone().into_bytes()),
-            digest: write
-                .value
-                .as_ref()
-                .map(|v| put_digest(write.key.as_bytes(), v.as_bytes())),
+            digest: write.value.as_ref().map(|v| put_digest(write.key.as_bytes(), v.as_bytes())),
         });
         StoredDatabase {
             revision: self.revision,
@@ -230,10 +211,7 @@ impl Store {
     /// Those of them that start with these bytes, in order.
     pub(crate) fn known_keys_under(&self, prefix: &[u8]) -> impl Iterator<Item = &str> {
         // The prefix may end in the middle of a character.
-        let start = prefix
-            .utf8_chunks()
-            .next()
-            .map_or("", |chunk| chunk.valid());
+        let start = prefix.utf8_chunks().next().map_or("", |chunk| chunk.valid());
         let later = self.history.revisions.range(start.to_owned()..);
         let keys = later.map(|(key, _)| key.as_str());
         keys.take_while(move |key| key.starts_with(start))

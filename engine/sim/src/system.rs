@@ -25,10 +25,7 @@ pub(crate) fn base_packages() -> BTreeMap<String, String> {
 
 /// What an undo must restore. That of `install etcd` leaves new packages installed.
 pub(crate) fn image(host: &SimHost) -> BTreeMap<String, String> {
-    let packages = host
-        .packages
-        .iter()
-        .filter(|(name, _)| !name.starts_with("etcd"));
+    let packages = host.packages.iter().filter(|(name, _)| !name.starts_with("etcd"));
     let packages = packages.map(|(name, version)| (format!("package {name}"), version.clone()));
     packages.chain(host.sysctls.clone()).collect()
 }
@@ -36,9 +33,7 @@ pub(crate) fn image(host: &SimHost) -> BTreeMap<String, String> {
 pub(crate) fn add_facts(host: &SimHost, request: &ProbeRequest, facts: &mut HostFacts) {
     facts.package_manager = Some(PackageManager::Apt);
     for package in &request.packages {
-        facts
-            .packages
-            .insert(package.clone(), host.packages.get(package).cloned());
+        facts.packages.insert(package.clone(), host.packages.get(package).cloned());
     }
     if request.upgrades {
         let upgrades = facts.upgrades.get_or_insert_default();
@@ -65,10 +60,7 @@ pub(crate) fn change_package(
     change: &PackageChange,
 ) -> bool {
     let before = host.packages.clone();
-    let former = host
-        .former_packages
-        .entry(backup_key(order, name))
-        .or_default();
+    let former = host.former_packages.entry(backup_key(order, name)).or_default();
     let mut set = |name: &str, version| {
         let old = replace(&mut host.packages, name, version);
         former.entry(name.to_owned()).or_insert(old);
@@ -77,10 +69,7 @@ pub(crate) fn change_package(
         PackageChange::Install(packages) => {
             for (name, version) in packages {
                 let version = version.as_deref();
-                if !before
-                    .get(name)
-                    .is_some_and(|old| version_matches(old, version))
-                {
+                if !before.get(name).is_some_and(|old| version_matches(old, version)) {
                     set(name, Some(version.unwrap_or(NEW_VERSION).replace('*', "")));
                 }
             }

@@ -8,23 +8,14 @@ use crate::data::{archive_data_dir, snapshot_file};
 use crate::model::{ControlFile, Model, SimHost};
 
 pub(crate) fn move_data_dir(host: &mut SimHost, from: &str, to: &str, aside: &str) -> ActionResult {
-    let data_in = |dir: &str| {
-        host.data
-            .get(dir)
-            .filter(|found| found.member.is_some())
-            .cloned()
-    };
+    let data_in = |dir: &str| host.data.get(dir).filter(|found| found.member.is_some()).cloned();
     let data = match (data_in(from), data_in(to)) {
         (Some(data), None) => data,
         (None, Some(_)) => return Ok(false),
         (Some(_), Some(_)) => return Err(format!("`{to}` is not empty")),
         (None, None) => return Err(format!("neither `{from}` nor `{to}` has a member's data")),
     };
-    if data
-        .member
-        .iter()
-        .any(|member| member.store.bytes() > host.disk_free)
-    {
+    if data.member.iter().any(|member| member.store.bytes() > host.disk_free) {
         return Err("no space left on device".to_owned());
     }
     let (mut name, mut number) = (aside.to_owned(), 1);

@@ -10,10 +10,7 @@ use crate::model::{File, SimHost};
 pub(crate) type Tree = (Vec<(String, File)>, Vec<(String, String)>);
 
 fn read(host: &SimHost, top: &str) -> Tree {
-    let (files, dirs) = (
-        host.files.clone().into_iter(),
-        host.dirs.clone().into_iter(),
-    );
+    let (files, dirs) = (host.files.clone().into_iter(), host.dirs.clone().into_iter());
     (
         files.filter(|(path, _)| is_within(path, top)).collect(),
         dirs.filter(|(path, _)| is_within(path, top)).collect(),
@@ -23,21 +20,14 @@ fn read(host: &SimHost, top: &str) -> Tree {
 /// Whether the tree has the database or the WAL of the member in `data_dir`.
 fn has_member_files(top: &str, data_dir: &str) -> bool {
     let dirs = ["member/snap", "member/wal"];
-    dirs.iter()
-        .any(|dir| is_within(&format!("{data_dir}/{dir}"), top))
+    dirs.iter().any(|dir| is_within(&format!("{data_dir}/{dir}"), top))
 }
 
 /// Simulated directories have no modes, so only files are listed.
 pub(crate) fn facts(host: &SimHost, top: &str) -> TreeFacts {
     let entries = read(host, top).0.into_iter().map(|(_, file)| {
         let owner = [file.owner.clone(), file.owner];
-        AlikeEntries {
-            count: 1,
-            is_dir: false,
-            mode: file.mode,
-            group: owner.clone(),
-            owner,
-        }
+        AlikeEntries { count: 1, is_dir: false, mode: file.mode, group: owner.clone(), owner }
     });
     TreeFacts {
         entries: entries.collect(),
@@ -58,9 +48,7 @@ pub(crate) fn change(
     change: &TreeChange,
 ) -> ActionResult {
     let (before, key) = (read(host, top), backup_key(order, top));
-    host.kept_trees
-        .entry(key.clone())
-        .or_insert_with(|| before.clone());
+    host.kept_trees.entry(key.clone()).or_insert_with(|| before.clone());
     match change {
         TreeChange::Remove | TreeChange::RemoveWithoutUndo => {
             host.files.retain(|path, _| !is_within(path, top));

@@ -28,10 +28,7 @@ impl Model {
         let services = self.hosts.values().flat_map(|host| {
             let etcds = host.services.values().filter_map(|s| s.etcd.as_ref());
             etcds.filter(|etcd| {
-                let data = host
-                    .data
-                    .get(&etcd.data_dir)
-                    .and_then(|d| d.member.as_ref());
+                let data = host.data.get(&etcd.data_dir).and_then(|d| d.member.as_ref());
                 data.is_some_and(|data| data.cluster_id == cluster)
             })
         });

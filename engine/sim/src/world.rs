@@ -44,10 +44,8 @@ const CONNECT_TIMEOUT_MS: u64 = 3_000;
 /// # Panics
 /// The runtime can't be created.
 pub fn run<F: Future>(future: F) -> F::Output {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build();
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     match runtime {
         Ok(runtime) => runtime.block_on(future),
         // INVARIANT: a runtime without I/O needs nothing from the system that could fail.
@@ -107,10 +105,7 @@ impl SimWorld {
         }
         for (name, host) in setup.hosts {
             let known = earlier.hosts.entry(name).or_insert_with(|| host.clone());
-            let others = host
-                .services
-                .into_iter()
-                .filter(|(_, unit)| unit.etcd.is_none());
+            let others = host.services.into_iter().filter(|(_, unit)| unit.etcd.is_none());
             for (name, unit) in others {
                 known.services.entry(name).or_insert(unit);
             }
@@ -288,11 +283,7 @@ impl SimWorld {
     /// One way over the network to a host. Fails if the host is unreachable.
     async fn cross_network(&self, host: &HostName) -> Result<(), HostError> {
         let (reachable, ms) = self.with(|model| match model.hosts.get(host) {
-            Some(SimHost {
-                reachable: true,
-                latency_ms,
-                ..
-            }) => (true, *latency_ms),
+            Some(SimHost { reachable: true, latency_ms, .. }) => (true, *latency_ms),
             _ => (false, CONNECT_TIMEOUT_MS),
         });
         sleep(Duration::from_millis(ms)).await;
@@ -365,9 +356,7 @@ impl SimWorld {
                 && let Some(receipt) = host.receipts.get_mut(&ReceiptKey::from(order))
             {
                 receipt.ended = true;
-                receipt
-                    .outcomes
-                    .resize(order.actions.len(), Outcome::NotStarted);
+                receipt.outcomes.resize(order.actions.len(), Outcome::NotStarted);
             }
         });
     }
@@ -411,11 +400,7 @@ impl SimWorld {
     ) -> Result<(), HostError> {
         let host = &context.host.clone();
         while order.undo
-            && self.with(|m| {
-                m.hosts
-                    .get(host)
-                    .is_some_and(|h| h.is_busy(&order.run, order.step))
-            })
+            && self.with(|m| m.hosts.get(host).is_some_and(|h| h.is_busy(&order.run, order.step)))
         {
             sleep(Duration::from_millis(POLL_MS)).await;
         }
@@ -424,10 +409,7 @@ impl SimWorld {
                 return Err(unreachable(host));
             };
             let is_backup = !order.actions.is_empty()
-                && order
-                    .actions
-                    .iter()
-                    .all(|a| matches!(a, Action::SaveSnapshot { .. }));
+                && order.actions.iter().all(|a| matches!(a, Action::SaveSnapshot { .. }));
             if !is_backup && !host.is_here() {
                 let fenced = sim_host.fence(&order.cluster, &order.run, &order.journal);
                 fenced.map_err(|lock| fenced_by(host, lock))?;
@@ -435,11 +417,7 @@ impl SimWorld {
             if sim_host.receipts.contains_key(&ReceiptKey::from(order)) {
                 return Ok(None);
             }
-            let receipt = StoredReceipt {
-                boot: sim_host.boot,
-                outcomes: Vec::new(),
-                ended: false,
-            };
+            let receipt = StoredReceipt { boot: sim_host.boot, outcomes: Vec::new(), ended: false };
             sim_host.receipts.insert(ReceiptKey::from(order), receipt);
             Ok(Some(sim_host.boot))
         })?;
@@ -481,11 +459,7 @@ impl Observe for SimWorld {
     async fn peer_report(&self, spec: &MemberSpec) -> PeerReport {
         self.with(|model| {
             let in_contact = |host: &HostName| {
-                if model.hosts.get(host)?.isolated {
-                    None
-                } else {
-                    model.running_member(host)
-                }
+                if model.hosts.get(host)?.isolated { None } else { model.running_member(host) }
             };
             let Some(own) = model.running_member(&spec.host) else {
                 let why = "it doesn't run".to_owned();
@@ -498,22 +472,16 @@ impl Observe for SimWorld {
                     && peers.any(|peer| peer.key() == (own.cluster_id, *id))
             };
             let listed = own.members.iter().map(|member| member.id);
-            let (connected, disconnected) = listed
-                .filter(|id| *id != own.member_id)
-                .partition(is_connected);
-            PeerReport::Read {
-                connected,
-                disconnected,
-            }
+            let (connected, disconnected) =
+                listed.filter(|id| *id != own.member_id).partition(is_connected);
+            PeerReport::Read { connected, disconnected }
         })
     }
 
     async fn outsider(&self, spec: &MemberSpec, query: MemberQuery) -> Option<MemberProbe> {
         self.with(|model| {
             let listens = |host: &&HostName| {
-                model
-                    .running_etcd(host)
-                    .is_some_and(|etcd| etcd.client_url == spec.client_url())
+                model.running_etcd(host).is_some_and(|etcd| etcd.client_url == spec.client_url())
             };
             let host = model.hosts.keys().find(listens)?;
             Some(model.probe_host(host, None, query))
@@ -573,8 +541,7 @@ impl Observe for SimWorld {
     }
 
     async fn kept_run(&self, host: &HostName, _: &str, run: &str) -> Result<KeptRun, HostError> {
-        self.on_host(host, |found, now_ms| found.kept_run(run, now_ms))
-            .await
+        self.on_host(host, |found, now_ms| found.kept_run(run, now_ms)).await
     }
 
     fn now_ms(&self) -> i64 {
@@ -723,10 +690,7 @@ impl World for SimWorld {
                 .map(|m| m.name.as_str())
                 .collect();
             let result = if written && silent.is_empty() {
-                Ok(format!(
-                    "wrote through `{}`, read back from all members",
-                    first.name
-                ))
+                Ok(format!("wrote through `{}`, read back from all members", first.name))
             } else if written {
                 Err(format!("couldn't read it back from {}", silent.join(", ")))
             } else {
@@ -739,11 +703,7 @@ impl World for SimWorld {
 }
 
 fn order_ref(host: &HostName, order: &Order) -> OrderRef {
-    OrderRef {
-        host: host.clone(),
-        step: order.step,
-        undo: order.undo,
-    }
+    OrderRef { host: host.clone(), step: order.step, undo: order.undo }
 }
 
 fn fenced_by(host: &HostName, lock: Option<LockFacts>) -> HostError {
@@ -752,10 +712,7 @@ fn fenced_by(host: &HostName, lock: Option<LockFacts>) -> HostError {
 }
 
 fn unreachable(host: &HostName) -> HostError {
-    HostError::Unreachable {
-        host: host.clone(),
-        detail: "connection timed out".to_owned(),
-    }
+    HostError::Unreachable { host: host.clone(), detail: "connection timed out".to_owned() }
 }
 
 fn unknown(order: &Order, reason: &str) -> Vec<Outcome> {
@@ -764,9 +721,5 @@ fn unknown(order: &Order, reason: &str) -> Vec<Outcome> {
 }
 
 pub(crate) fn failed(reason: impl Into<String>) -> Outcome {
-    Outcome::Failed {
-        status: Some(1),
-        reason: reason.into(),
-        output: String::new(),
-    }
+    Outcome::Failed { status: Some(1), reason: reason.into(), output: String::new() }
 }

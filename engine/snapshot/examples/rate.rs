@@ -2,11 +2,7 @@
 //!
 //! `rate make FILE MEGABYTES VALUE_BYTES` creates a file, `rate FILE` measures.
 //! `rate compare EARLIER LATER` measures how fast the keys of two such files are compared.
-#![allow(
-    dead_code,
-    clippy::unwrap_used,
-    reason = "a measurement that uses the tests' writer"
-)]
+#![allow(dead_code, clippy::unwrap_used, reason = "a measurement that uses the tests' writer")]
 
 use std::io::Read;
 use std::path::Path;
@@ -21,11 +17,9 @@ mod writer;
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["make", file, megabytes, value] => make(
-            Path::new(file),
-            megabytes.parse().unwrap(),
-            value.parse().unwrap(),
-        ),
+        ["make", file, megabytes, value] => {
+            make(Path::new(file), megabytes.parse().unwrap(), value.parse().unwrap())
+        }
         ["compare", earlier, later] => compare([earlier, later].map(Path::new)),
         [file] => measure(Path::new(file)),
         _ => eprintln!(
@@ -55,10 +49,7 @@ struct Durations {
 
 fn measure(file: &Path) {
     let bytes = std::fs::metadata(file).unwrap().len();
-    let options = InspectOptions {
-        hash_kv: true,
-        ..InspectOptions::default()
-    };
+    let options = InspectOptions { hash_kv: true, ..InspectOptions::default() };
     let run_verify = || {
         verify(file, None, Allow::default()).unwrap();
     };
@@ -71,12 +62,7 @@ fn measure(file: &Path) {
         let inspect = timed(&|| {
             inspect(file, &options).unwrap();
         });
-        let values = [
-            sum.wall_clock,
-            verify.wall_clock,
-            verify.processor,
-            inspect.wall_clock,
-        ];
+        let values = [sum.wall_clock, verify.wall_clock, verify.processor, inspect.wall_clock];
         for (best, value) in best.iter_mut().zip(values) {
             *best = best.min(value);
         }
@@ -91,11 +77,7 @@ fn measure(file: &Path) {
         let rate = bytes as f64 / seconds / 1e6;
         println!("{name:<34} {seconds:7.3} s {rate:7.0} MB/s");
     }
-    println!(
-        "{:<34} {:9.0} %",
-        "verify, of SHA-256's rate",
-        sum / verify * 100.0
-    );
+    println!("{:<34} {:9.0} %", "verify, of SHA-256's rate", sum / verify * 100.0);
     println!("{:<34} {added:9.1} MB", "peak memory added by verify");
 }
 
@@ -110,9 +92,7 @@ fn compare(files: [&Path; 2]) {
         let histories = files.map(|file| KeyHistory::open(file).unwrap());
         // Both files have one key for each revision from the second to this one.
         let revision = histories[0].revision() - 1;
-        let sides = histories
-            .each_ref()
-            .map(|history| KeysAt { history, revision });
+        let sides = histories.each_ref().map(|history| KeysAt { history, revision });
         let mut shared = 0;
         pair_keys(sides, b"runbook/", |[a, b]| shared += i64::from(a == b)).unwrap();
         assert_eq!(shared, revision - 1);
@@ -126,19 +106,13 @@ fn compare(files: [&Path; 2]) {
     println!(
         "verify both {verifying:.2} s, compare {comparing:.2} s: {factor:.2} times, in {megabytes} MB"
     );
-    assert!(
-        factor <= 3.0 && megabytes <= 128,
-        "the target is 3 times, in 128 MB"
-    );
+    assert!(factor <= 3.0 && megabytes <= 128, "the target is 3 times, in 128 MB");
 }
 
 fn timed(run: &dyn Fn()) -> Durations {
     let (start, before) = (Instant::now(), processor_time());
     run();
-    Durations {
-        wall_clock: start.elapsed().as_secs_f64(),
-        processor: processor_time() - before,
-    }
+    Durations { wall_clock: start.elapsed().as_secs_f64(), processor: processor_time() - before }
 }
 
 /// Processor time of this thread, in seconds.
@@ -163,9 +137,6 @@ fn sum(file: &Path) {
 /// In KiB, for this process.
 fn peak_memory() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status
-        .lines()
-        .find(|line| line.starts_with("VmHWM"))
-        .unwrap();
+    let line = status.lines().find(|line| line.starts_with("VmHWM")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }

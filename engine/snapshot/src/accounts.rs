@@ -64,17 +64,13 @@ impl TreeVisitor for Accounts {
         position: EntryPosition<'_>,
         _: &mut Findings,
     ) -> io::Result<()> {
-        let value = value
-            .read_all(MAX_RECORD_SIZE)?
-            .ok_or(io::ErrorKind::FileTooLarge)?;
+        let value = value.read_all(MAX_RECORD_SIZE)?.ok_or(io::ErrorKind::FileTooLarge)?;
         match (position.bucket.unwrap_or_default(), key) {
             (b"authUsers", _) => self.add_user(key, &value),
             (b"authRoles", _) => drop(self.roles.insert(key.to_vec(), crc32c(&value))),
             (_, b"authEnabled") => self.is_enabled = *value == [1],
             (_, b"authRevision") => {
-                self.revision = value
-                    .first_chunk()
-                    .map_or(0, |bytes| u64::from_be_bytes(*bytes));
+                self.revision = value.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
             }
             _ => {}
         }

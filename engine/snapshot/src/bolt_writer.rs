@@ -57,29 +57,16 @@ impl<'a> Pages<'a> {
     /// Writes the list of buckets with their root pages, and the meta pages. Returns the size of the
     /// database.
     pub(crate) fn finish(mut self, buckets: &[Child]) -> io::Result<u64> {
-        let mut top = Tree {
-            flags: BUCKET_FLAG,
-            ..Tree::default()
-        };
+        let mut top = Tree { flags: BUCKET_FLAG, ..Tree::default() };
         for (name, root) in buckets {
-            top.add(
-                &mut self,
-                name,
-                [*root, 0].map(u64::to_le_bytes).as_flattened(),
-            )?;
+            top.add(&mut self, name, [*root, 0].map(u64::to_le_bytes).as_flattened())?;
         }
         let root = top.finish(&mut self)?;
         self.out.flush()?;
         // As in a snapshot that etcd has streamed: the second one is a transaction older.
         for (page, txid) in [(0, TRANSACTION), (1, TRANSACTION - 1)] {
-            let mut meta = [MAGIC, VERSION, PAGE_SIZE as u32, 0]
-                .map(u32::to_le_bytes)
-                .concat();
-            meta.extend(
-                [root, 0, NO_FREELIST, self.count, txid]
-                    .map(u64::to_le_bytes)
-                    .concat(),
-            );
+            let mut meta = [MAGIC, VERSION, PAGE_SIZE as u32, 0].map(u32::to_le_bytes).concat();
+            meta.extend([root, 0, NO_FREELIST, self.count, txid].map(u64::to_le_bytes).concat());
             meta.extend(fnv1a(&meta).to_le_bytes());
             let bytes = [header(page, META, 0, 0), meta].concat();
             self.file.write_all_at(&bytes, page * PAGE_SIZE as u64)?;
@@ -190,11 +177,7 @@ fn write_branch(pages: &mut Pages<'_>, mut children: Vec<Child>) -> io::Result<C
     let (mut elements, mut data) = (Vec::new(), Vec::new());
     for (index, (key, page)) in children.iter().enumerate() {
         let distance = ELEMENT * (children.len() - index) + data.len();
-        elements.extend(
-            [distance as u32, key.len() as u32]
-                .map(u32::to_le_bytes)
-                .concat(),
-        );
+        elements.extend([distance as u32, key.len() as u32].map(u32::to_le_bytes).concat());
         elements.extend(page.to_le_bytes());
         data.extend_from_slice(key);
     }

@@ -20,24 +20,12 @@ impl VerifiedSnapshot {
     /// # Errors
     /// If a file can't be read or written, or the copy differs in anything else.
     pub fn bump(&self, amount: i64, to: &Path) -> Result<Self, CutError> {
-        let out = &File::options()
-            .read(true)
-            .write(true)
-            .open(to)
-            .map_err(CutError::Write)?;
+        let out = &File::options().read(true).write(true).open(to).map_err(CutError::Write)?;
         let main = self.database().revision.saturating_add(amount);
         let revision = [&main.to_be_bytes()[..], b"_", &[0; 8]].concat();
         let additions = [
-            Addition {
-                bucket: b"key",
-                key: &revision,
-                value: &[],
-            },
-            Addition {
-                bucket: b"meta",
-                key: b"scheduledCompactRev",
-                value: &revision,
-            },
+            Addition { bucket: b"key", key: &revision, value: &[] },
+            Addition { bucket: b"meta", key: b"scheduledCompactRev", value: &revision },
         ];
 
         let original = KeyHistory::open(self.path())?;

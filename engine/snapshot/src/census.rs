@@ -143,9 +143,7 @@ fn census_with_limit(source: &dyn ReadAt, max_keys: u64) -> Result<Census, Censu
         return Err(damaged(&findings));
     };
     let mut totals = Totals::default();
-    let used = TreeWalk::new(&image, &mut totals, &mut findings)
-        .run()
-        .map_err(read_error)?;
+    let used = TreeWalk::new(&image, &mut totals, &mut findings).run().map_err(read_error)?;
     if findings.worst() == Some(DamageSeverity::Invalid) {
         return Err(damaged(&findings));
     }
@@ -197,20 +195,14 @@ fn prefix(key: &[u8]) -> &[u8] {
     };
     let first = after_slash(start).unwrap_or(start);
     // Without a leading `/`, one part is enough.
-    let end = if start == 1 {
-        after_slash(first).unwrap_or(first)
-    } else {
-        first
-    };
+    let end = if start == 1 { after_slash(first).unwrap_or(first) } else { first };
     &key[..end.min(MAX_PREFIX_LENGTH)]
 }
 
 /// The start of a record's key. etcd writes the key as the record's first field.
 fn key_start(value: &ByteRange<'_>) -> io::Result<Vec<u8>> {
     let head = ByteRange {
-        loaded: value
-            .loaded
-            .map(|bytes| &bytes[..bytes.len().min(HEAD_SIZE as usize)]),
+        loaded: value.loaded.map(|bytes| &bytes[..bytes.len().min(HEAD_SIZE as usize)]),
         length: value.length.min(HEAD_SIZE),
         ..*value
     };
@@ -246,12 +238,8 @@ struct Totals {
 impl Totals {
     /// `live` is by prefix number, and `used` is the number of used pages.
     fn into_census(self, live: &[SpaceUsage], image: &DatabaseImage<'_>, used: u64) -> Census {
-        let mut names: Vec<(String, usize)> = self
-            .prefixes
-            .0
-            .iter()
-            .map(|(prefix, number)| (printable(prefix), *number))
-            .collect();
+        let mut names: Vec<(String, usize)> =
+            self.prefixes.0.iter().map(|(prefix, number)| (printable(prefix), *number)).collect();
         names.push(("(others)".to_owned(), MAX_PREFIXES));
         let usage = |by_prefix: &[SpaceUsage], number: usize| {
             by_prefix.get(number).copied().unwrap_or_default()
@@ -261,20 +249,12 @@ impl Totals {
             .map(|(prefix, number)| {
                 let live = usage(live, number);
                 let history = usage(&self.by_prefix, number).without(&live);
-                PrefixUsage {
-                    prefix,
-                    live,
-                    history,
-                }
+                PrefixUsage { prefix, live, history }
             })
             .filter(|p| p.live.records + p.history.records > 0)
             .collect();
         let bytes = |p: &PrefixUsage| p.live.bytes() + p.history.bytes();
-        prefixes.sort_by(|a, b| {
-            bytes(b)
-                .cmp(&bytes(a))
-                .then_with(|| a.prefix.cmp(&b.prefix))
-        });
+        prefixes.sort_by(|a, b| bytes(b).cmp(&bytes(a)).then_with(|| a.prefix.cmp(&b.prefix)));
         let mut all_live = SpaceUsage::default();
         for usage in live {
             all_live.add(usage);
@@ -438,12 +418,7 @@ mod tests {
             let report = inspect_source(&fixture.bytes, &InspectOptions::default()).unwrap();
             let database = report.database.unwrap();
             let counted = census_source(&fixture.bytes).unwrap();
-            assert_eq!(
-                counted.live.records,
-                database.readable_keys(),
-                "{}",
-                fixture.name
-            );
+            assert_eq!(counted.live.records, database.readable_keys(), "{}", fixture.name);
             let all = counted.live.records + counted.history.records;
             assert_eq!(all, database.keys.records, "{}", fixture.name);
             let values = counted.live.value_bytes + counted.history.value_bytes;
@@ -453,12 +428,7 @@ mod tests {
             assert_eq!(counted.used_size, used_size, "{}", fixture.name);
             let live: u64 = counted.prefixes.iter().map(|p| p.live.records).sum();
             assert_eq!(live, counted.live.records);
-            assert_eq!(
-                census_with_limit(&fixture.bytes, 3).unwrap(),
-                counted,
-                "{}",
-                fixture.name
-            );
+            assert_eq!(census_with_limit(&fixture.bytes, 3).unwrap(), counted, "{}", fixture.name);
         }
     }
 

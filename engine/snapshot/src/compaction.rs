@@ -19,10 +19,7 @@ pub(crate) struct Compaction {
 impl Compaction {
     /// Ignores damage: the main walk reports it.
     pub(crate) fn read(image: &DatabaseImage<'_>) -> io::Result<Compaction> {
-        let mut compaction = Compaction {
-            scheduled: -1,
-            finished: -1,
-        };
+        let mut compaction = Compaction { scheduled: -1, finished: -1 };
         TreeWalk::new(image, &mut compaction, &mut Findings::new(0)).run()?;
         Ok(compaction)
     }

@@ -29,9 +29,7 @@ pub(crate) fn check_copy(
 ) -> Result<(), CutError> {
     let (mut expected, mut found) = compare(original, copy, revision, &[])?;
     if ended.is_none() {
-        found
-            .leases
-            .retain(|id, _| expected.leases.contains_key(id));
+        found.leases.retain(|id, _| expected.leases.contains_key(id));
     }
     if let Some(ended) = ended {
         for id in &ended.leases {
@@ -63,11 +61,7 @@ fn compare(
     let copy = KeyHistory::of_source(copy.try_clone().map_err(CutError::Write)?)?;
     let (sender, batches) = sync_channel(8);
     let (expected, (found, is_same)) = both(
-        move || {
-            read(original, revision, false, additions, |batch| {
-                drop(sender.send(batch))
-            })
-        },
+        move || read(original, revision, false, additions, |batch| drop(sender.send(batch))),
         move || {
             let mut is_same = true;
             let found = read(&copy, revision, true, additions, |batch| {
@@ -108,8 +102,7 @@ fn read(
     };
     file.walk(&mut entries).map_err(HistoryError::Read)?;
     (entries.take)(entries.batch);
-    file.damage()
-        .map_or(Ok(entries.exceptions), |_| Err(CutError::Differs))
+    file.damage().map_or(Ok(entries.exceptions), |_| Err(CutError::Differs))
 }
 
 struct Entries<'a, F> {
@@ -124,10 +117,7 @@ struct Entries<'a, F> {
 impl<F: FnMut(Vec<u8>)> Entries<'_, F> {
     fn add(&mut self, key: &[u8], value: &[u8]) {
         if self.batch.len() + 2 * size_of::<usize>() + key.len() + value.len() > BATCH_SIZE {
-            (self.take)(std::mem::replace(
-                &mut self.batch,
-                Vec::with_capacity(BATCH_SIZE),
-            ));
+            (self.take)(std::mem::replace(&mut self.batch, Vec::with_capacity(BATCH_SIZE)));
         }
         for part in [key, value] {
             self.batch.extend(part.len().to_le_bytes());
@@ -154,9 +144,7 @@ impl<F: FnMut(Vec<u8>)> TreeVisitor for Entries<'_, F> {
         if is_later && !self.lists_later {
             return Ok(());
         }
-        let value = value
-            .read_all(MAX_RECORD_SIZE)?
-            .ok_or(io::ErrorKind::FileTooLarge)?;
+        let value = value.read_all(MAX_RECORD_SIZE)?.ok_or(io::ErrorKind::FileTooLarge)?;
         let is_added = |new: &Addition<'_>| position.bucket == Some(new.bucket) && key == new.key;
         if self.additions.iter().any(is_added) {
             self.exceptions.added.push(value.into_owned());
@@ -164,13 +152,9 @@ impl<F: FnMut(Vec<u8>)> TreeVisitor for Entries<'_, F> {
             let deletes = parse_revision_key(key)
                 .is_some_and(|key| key.is_tombstone && key.revision.main - 1 == self.revision);
             let record = KeyValue::read_any(&value).filter(|_| deletes);
-            self.exceptions
-                .later
-                .push(record.map(|record| record.key.to_vec()));
+            self.exceptions.later.push(record.map(|record| record.key.to_vec()));
         } else if position.bucket == Some(b"lease") {
-            self.exceptions
-                .leases
-                .insert(key.to_vec(), value.into_owned());
+            self.exceptions.leases.insert(key.to_vec(), value.into_owned());
         } else {
             self.add(key, &value);
         }
@@ -187,10 +171,7 @@ mod tests {
     type Content = BTreeMap<(&'static str, Vec<u8>), Vec<u8>>;
 
     fn revision(main: u64, mark: &str) -> (&'static str, Vec<u8>) {
-        (
-            "key",
-            [&main.to_be_bytes()[..], b"_", &[0; 8], mark.as_bytes()].concat(),
-        )
+        ("key", [&main.to_be_bytes()[..], b"_", &[0; 8], mark.as_bytes()].concat())
     }
 
     fn lease(id: u64) -> (&'static str, Vec<u8>) {
@@ -213,21 +194,13 @@ mod tests {
 
     #[test]
     fn finds_every_entry_that_is_missing_changed_or_added() {
-        let mut content: Content = (2..=9)
-            .map(|main| (revision(main, ""), vec![7; 100_000]))
-            .collect();
-        let small = [
-            ("authRoles", b"r".to_vec()),
-            ("authUsers", b"u".to_vec()),
-            lease(1),
-            lease(2),
-        ];
+        let mut content: Content =
+            (2..=9).map(|main| (revision(main, ""), vec![7; 100_000])).collect();
+        let small =
+            [("authRoles", b"r".to_vec()), ("authUsers", b"u".to_vec()), lease(1), lease(2)];
         content.extend(small.map(|key| (key, vec![1])));
         let original = KeyHistory::of_source(database(&content)).unwrap();
-        let ended = Revocation {
-            leases: vec![1],
-            keys: vec![b"k".to_vec()],
-        };
+        let ended = Revocation { leases: vec![1], keys: vec![b"k".to_vec()] };
         let passes =
             |content: &Content| check_copy(&original, &database(content), 9, Some(&ended)).is_ok();
         content.remove(&lease(1));
@@ -240,12 +213,7 @@ mod tests {
             other.remove(key);
             assert!(!passes(&other), "removed {key:?}");
         }
-        for key in [
-            lease(1),
-            revision(1, ""),
-            revision(11, "t"),
-            ("authUsers", b"v".to_vec()),
-        ] {
+        for key in [lease(1), revision(1, ""), revision(11, "t"), ("authUsers", b"v".to_vec())] {
             let mut other = content.clone();
             other.insert(key.clone(), vec![1]);
             assert!(!passes(&other), "added {key:?}");

@@ -58,26 +58,16 @@ pub enum Compatibility {
 
 impl ServerCompatibility {
     pub(crate) fn of(buckets: &SmallBuckets) -> ServerCompatibility {
-        let storage = buckets
-            .meta
-            .storage_version
-            .as_deref()
-            .and_then(MinorVersion::parse);
-        let cluster = buckets
-            .cluster_version
-            .as_deref()
-            .and_then(MinorVersion::parse);
+        let storage = buckets.meta.storage_version.as_deref().and_then(MinorVersion::parse);
+        let cluster = buckets.cluster_version.as_deref().and_then(MinorVersion::parse);
         // 3.5 was the first release to store the term.
         let term = buckets.meta.term.map(|_| MinorVersion(3, 5));
-        let (least, evidence) = [
-            (cluster, "clusterVersion"),
-            (term, "term"),
-            (storage, "storageVersion"),
-        ]
-        .into_iter()
-        .filter_map(|(least, evidence)| Some((least?, evidence)))
-        .max_by_key(|(least, _)| *least)
-        .unzip();
+        let (least, evidence) =
+            [(cluster, "clusterVersion"), (term, "term"), (storage, "storageVersion")]
+                .into_iter()
+                .filter_map(|(least, evidence)| Some((least?, evidence)))
+                .max_by_key(|(least, _)| *least)
+                .unzip();
         ServerCompatibility { least, evidence }
     }
 

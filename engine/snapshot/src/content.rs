@@ -39,9 +39,7 @@ pub struct BucketStatistics {
 
 /// Index in [`KNOWN_BUCKETS`].
 fn known_index(name: &[u8]) -> Option<usize> {
-    KNOWN_BUCKETS
-        .iter()
-        .position(|known| known.as_bytes() == name)
+    KNOWN_BUCKETS.iter().position(|known| known.as_bytes() == name)
 }
 
 pub(crate) struct Content {
@@ -113,19 +111,12 @@ impl TreeVisitor for Content {
             None => {
                 let name = printable(name);
                 let bucket = Some(name.clone());
-                let place = DamagePlace {
-                    bucket,
-                    ..DamagePlace::default()
-                };
+                let place = DamagePlace { bucket, ..DamagePlace::default() };
                 findings.add(Damage::UnknownBucket { name }, place);
             }
         }
         if self.buckets.len() < MAX_BUCKETS {
-            self.buckets.push(BucketStatistics {
-                name: printable(name),
-                entries: 0,
-                bytes: 0,
-            });
+            self.buckets.push(BucketStatistics { name: printable(name), entries: 0, bytes: 0 });
         }
         true
     }

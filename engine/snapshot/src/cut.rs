@@ -73,16 +73,12 @@ impl CutError {
 pub fn cut(path: &Path, revision: i64, allow: Allow, out: &File) -> Result<Cut, CutError> {
     let history = KeyHistory::open(path)?;
     history.find_revision(Some(revision))?;
-    let (verified, written) = both(
-        || verify(path, None, allow),
-        || write(&history, revision, None, out),
-    );
+    let (verified, written) =
+        both(|| verify(path, None, allow), || write(&history, revision, None, out));
     let source_sha256 = verified?.sha256().to_owned();
     let (size, added_leases) = written?;
-    let (hashed, compared) = both(
-        || append_hash(out, size),
-        || check_copy(&history, out, revision, None),
-    );
+    let (hashed, compared) =
+        both(|| append_hash(out, size), || check_copy(&history, out, revision, None));
     hashed.map_err(CutError::Write)?;
     compared?;
     Ok(Cut {
@@ -156,8 +152,7 @@ impl Copier<'_> {
     fn track_lease(&mut self, record: &[u8]) {
         match KeyValue::read_any(record) {
             Some(record) if record.lease != 0 => {
-                self.leased
-                    .insert(self.seed.fingerprint(record.key), record.lease);
+                self.leased.insert(self.seed.fingerprint(record.key), record.lease);
             }
             Some(record) if !self.leased.is_empty() => {
                 self.leased.remove(&self.seed.fingerprint(record.key));
@@ -172,10 +167,7 @@ impl Copier<'_> {
             let main = (self.revision + 1).to_be_bytes();
             for (sub, key) in (0_u64..).zip(ended.clone().flat_map(|ended| &ended.keys)) {
                 let record = [&[0x0a][..], &varint(key.len() as u64), key].concat();
-                self.add(
-                    &[&main[..], b"_", &sub.to_be_bytes(), b"t"].concat(),
-                    &record,
-                );
+                self.add(&[&main[..], b"_", &sub.to_be_bytes(), b"t"].concat(), &record);
             }
         }
         if self.is_in(b"lease") {
@@ -200,12 +192,7 @@ impl Copier<'_> {
 
 /// A `leasepb.Lease`: its id and its time to live.
 fn lease_record(id: i64) -> Vec<u8> {
-    [
-        &[0x08][..],
-        &varint(id.cast_unsigned()),
-        &[0x10, LEASE_TTL_S],
-    ]
-    .concat()
+    [&[0x08][..], &varint(id.cast_unsigned()), &[0x10, LEASE_TTL_S]].concat()
 }
 
 fn varint(mut rest: u64) -> Vec<u8> {

@@ -105,11 +105,7 @@ pub enum Damage {
     Count { page: u64, count: u16 },
     /// A key or value is not where bbolt puts it, or reaches past its page.
     #[error("element {element} of {kind:?} page {page} is in the wrong place")]
-    Element {
-        page: u64,
-        kind: PageKind,
-        element: u16,
-    },
+    Element { page: u64, kind: PageKind, element: u16 },
     /// Keys are not in strictly ascending order.
     #[error("element {element} of page {page} is out of key order")]
     Order { page: u64, element: u16 },
@@ -156,11 +152,7 @@ pub enum Damage {
 }
 
 fn describe_unhashed(streamed: bool) -> &'static str {
-    if streamed {
-        "a truncated snapshot"
-    } else {
-        "a copied database file"
-    }
+    if streamed { "a truncated snapshot" } else { "a copied database file" }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -304,12 +296,7 @@ pub(crate) struct Findings {
 
 impl Findings {
     pub(crate) fn new(limit: usize) -> Findings {
-        Findings {
-            reasons: Vec::new(),
-            unlisted: 0,
-            limit,
-            worst: None,
-        }
+        Findings { reasons: Vec::new(), unlisted: 0, limit, worst: None }
     }
 
     pub(crate) fn add(&mut self, damage: Damage, place: DamagePlace) {

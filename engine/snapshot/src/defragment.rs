@@ -25,9 +25,7 @@ impl VerifiedSnapshot {
     /// unusual stays as it is.
     pub fn is_fragmented(&self) -> bool {
         let buckets = self.database().buckets.iter();
-        let used: u64 = buckets
-            .map(|bucket| bucket.bytes + bucket.entries * ELEMENT_SIZE)
-            .sum();
+        let used: u64 = buckets.map(|bucket| bucket.bytes + bucket.entries * ELEMENT_SIZE).sum();
         let size = self.report().size;
         matches!(self.report().verdict, SnapshotVerdict::Valid)
             && size.saturating_sub(used) >= (size / 5).max(1 << 20)
@@ -41,31 +39,19 @@ impl VerifiedSnapshot {
     /// # Errors
     /// If a file can't be read or written, or the copy differs in anything else.
     pub fn defragment(&self, ended: &Revocation, to: &Path) -> Result<Self, CutError> {
-        let out = &File::options()
-            .read(true)
-            .write(true)
-            .open(to)
-            .map_err(CutError::Write)?;
+        let out = &File::options().read(true).write(true).open(to).map_err(CutError::Write)?;
         let history = KeyHistory::open(self.path())?;
         let (size, _) = write(&history, history.revision(), Some(ended), out)?;
         if *ended == Revocation::default() {
             let note = format!("{NOTE}{}", self.sha256());
-            out.write_all_at(note.as_bytes(), NOTE_OFFSET)
-                .map_err(CutError::Write)?;
+            out.write_all_at(note.as_bytes(), NOTE_OFFSET).map_err(CutError::Write)?;
         }
         let verify = || {
             let hashed = append_hash(out, size).map_err(CutError::Write)?;
-            Ok(verify_with_progress(
-                to,
-                None,
-                Allow::default(),
-                Some(&hashed),
-                &|_| {},
-            )?)
+            Ok(verify_with_progress(to, None, Allow::default(), Some(&hashed), &|_| {})?)
         };
-        let (copy, compared) = both(verify, || {
-            check_copy(&history, out, history.revision(), Some(ended))
-        });
+        let (copy, compared) =
+            both(verify, || check_copy(&history, out, history.revision(), Some(ended)));
         compared.and(copy)
     }
 }
@@ -74,9 +60,6 @@ impl VerifiedSnapshot {
 /// a run has uploaded itself.
 pub fn defragmented_from(path: &Path) -> Option<String> {
     let mut note = [0; NOTE.len() + 64];
-    File::open(path)
-        .ok()?
-        .read_exact_at(&mut note, NOTE_OFFSET)
-        .ok()?;
+    File::open(path).ok()?.read_exact_at(&mut note, NOTE_OFFSET).ok()?;
     Some(str::from_utf8(&note).ok()?.strip_prefix(NOTE)?.to_owned())
 }

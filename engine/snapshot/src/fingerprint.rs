@@ -16,10 +16,7 @@ pub(crate) struct Seed {
 
 impl Default for Seed {
     fn default() -> Seed {
-        Seed {
-            start: RandomState::new().hash_one(0),
-            factor: RandomState::new().hash_one(1) | 1,
-        }
+        Seed { start: RandomState::new().hash_one(0), factor: RandomState::new().hash_one(1) | 1 }
     }
 }
 
@@ -36,22 +33,14 @@ impl Seed {
             (0, _) => 0,
             // Cut from the last eight bytes, which is faster than a loop over the rest.
             (left, Some(last)) => u64::from_le_bytes(*last) >> (64 - 8 * left),
-            (_, None) => rest
-                .iter()
-                .rev()
-                .fold(0, |word, byte| word << 8 | u64::from(*byte)),
+            (_, None) => rest.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)),
         };
         hasher.length = key.len() as u64;
         hasher.finish()
     }
 
     pub(crate) fn hasher(&self) -> KeyHasher {
-        KeyHasher {
-            state: self.start,
-            factor: self.factor,
-            pending: 0,
-            length: 0,
-        }
+        KeyHasher { state: self.start, factor: self.factor, pending: 0, length: 0 }
     }
 }
 

@@ -51,11 +51,8 @@ fn read_freelist(
         return Ok(None);
     };
     if PageKind::of(header.flags) != Some(PageKind::Freelist) {
-        let damage = Damage::PageFlags {
-            page: id,
-            flags: header.flags,
-            expected: "a freelist page",
-        };
+        let damage =
+            Damage::PageFlags { page: id, flags: header.flags, expected: "a freelist page" };
         findings.add(damage, place);
         return Ok(None);
     }

@@ -128,13 +128,8 @@ fn hash_with_limit(
         // If no key is alive, members hash the old records that their compaction left.
         (kept, _) = find_newest(image, compact_revision, compact_revision, limit)?;
     }
-    let mut hasher = RecordHasher {
-        revision,
-        compact_revision,
-        kept,
-        ordinal: 0,
-        crc: crc32c::crc32c(b"key"),
-    };
+    let mut hasher =
+        RecordHasher { revision, compact_revision, kept, ordinal: 0, crc: crc32c::crc32c(b"key") };
     walk(image, &mut hasher)?;
     Ok(hasher.crc)
 }
@@ -153,10 +148,7 @@ fn find_newest(
         return Ok((kept, bounds));
     }
     // All watched keys were deleted. Hold all keys, to find out whether any is alive.
-    let finder = NewestFinder {
-        holds_all: true,
-        ..finder
-    };
+    let finder = NewestFinder { holds_all: true, ..finder };
     find_newest_with(image, &finder, limit)
 }
 
@@ -167,11 +159,7 @@ fn find_newest_with(
     limit: usize,
 ) -> Result<(KeptRecords, Bounds), HashKvError> {
     let find = |partition, limit| -> Result<NewestFinder, HashKvError> {
-        let mut finder = NewestFinder {
-            partition,
-            limit,
-            ..finder.clone()
-        };
+        let mut finder = NewestFinder { partition, limit, ..finder.clone() };
         walk(image, &mut finder)?;
         Ok(finder)
     };
@@ -269,10 +257,7 @@ impl NewestFinder {
             holds_all: false,
             live: HashMap::default(),
             watched: HashSet::default(),
-            bounds: Bounds {
-                last: 0,
-                compact_revision: -1,
-            },
+            bounds: Bounds { last: 0, compact_revision: -1 },
         }
     }
 
@@ -400,11 +385,7 @@ impl TreeVisitor for RecordHasher {
     ) -> io::Result<()> {
         let ordinal = self.ordinal;
         self.ordinal += 1;
-        let Some(RevisionKey {
-            revision,
-            is_tombstone,
-        }) = parse_revision_key(key)
-        else {
+        let Some(RevisionKey { revision, is_tombstone }) = parse_revision_key(key) else {
             return Ok(());
         };
         if revision.main > self.revision {

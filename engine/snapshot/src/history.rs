@@ -30,11 +30,7 @@ pub enum HistoryError {
     #[error("revision {revision} was compacted: the oldest one in the snapshot is {oldest}")]
     Compacted { revision: i64, oldest: i64 },
     #[error("there is no revision {revision}: the snapshot has the revisions {oldest} to {last}")]
-    NoSuchRevision {
-        revision: i64,
-        oldest: i64,
-        last: i64,
-    },
+    NoSuchRevision { revision: i64, oldest: i64, last: i64 },
 }
 
 impl HistoryError {
@@ -119,9 +115,7 @@ impl KeyHistory {
                 Damage::Empty | Damage::TooSmall { .. } => first.damage.clone(),
                 _ => Damage::NoMeta,
             });
-            return Err(HistoryError::Unreadable(unlocated(
-                damage.unwrap_or(Damage::NoMeta),
-            )));
+            return Err(HistoryError::Unreadable(unlocated(damage.unwrap_or(Damage::NoMeta))));
         };
         check_length(&image, size, &mut findings);
         let compaction = Compaction::read(&image)?;
@@ -166,11 +160,9 @@ impl KeyHistory {
     pub fn find_revision(&self, wanted: Option<i64>) -> Result<i64, HistoryError> {
         let (oldest, last) = (self.oldest_revision, self.revision);
         match wanted.unwrap_or(last) {
-            revision if revision < 1 || revision > last => Err(HistoryError::NoSuchRevision {
-                revision,
-                oldest,
-                last,
-            }),
+            revision if revision < 1 || revision > last => {
+                Err(HistoryError::NoSuchRevision { revision, oldest, last })
+            }
             revision if revision < oldest => Err(HistoryError::Compacted { revision, oldest }),
             revision => Ok(revision),
         }
@@ -263,10 +255,7 @@ fn last_revision(image: &DatabaseImage<'_>, findings: &mut Findings) -> io::Resu
         TreeWalk::new(image, &mut last, findings).run()?;
     }
     if !last.has_bucket {
-        findings.add(
-            Damage::MissingBucket { name: "key" },
-            DamagePlace::default(),
-        );
+        findings.add(Damage::MissingBucket { name: "key" }, DamagePlace::default());
     }
     Ok(last.found)
 }
@@ -296,9 +285,7 @@ impl TreeVisitor for LastRevision {
         _: EntryPosition<'_>,
         _: &mut Findings,
     ) -> io::Result<()> {
-        self.found = self
-            .found
-            .max(parse_revision_key(key).map(|key| key.revision.main));
+        self.found = self.found.max(parse_revision_key(key).map(|key| key.revision.main));
         Ok(())
     }
 }

@@ -77,15 +77,12 @@ pub fn id_of_founders(ids: &BTreeSet<u64>) -> u64 {
 
 fn first_eight_bytes(hasher: Sha1) -> u64 {
     let sum: [u8; 20] = hasher.finalize().into();
-    sum.first_chunk()
-        .map_or(0, |head| u64::from_be_bytes(*head))
+    sum.first_chunk().map_or(0, |head| u64::from_be_bytes(*head))
 }
 
 /// Checks scheme, port and path as strictly as etcd.
 fn check_peer_url(url: &str) -> Result<(), IdError> {
-    let url_error = || IdError::Url {
-        url: url.to_owned(),
-    };
+    let url_error = || IdError::Url { url: url.to_owned() };
     let (scheme, rest) = url.split_once("://").ok_or_else(url_error)?;
     match scheme {
         "unix" | "unixs" => Ok(()),
@@ -94,9 +91,7 @@ fn check_peer_url(url: &str) -> Result<(), IdError> {
             let is_bracketed = host.starts_with('[') && host.ends_with(']');
             let is_plain = !host.contains([':', '[', ']', '/', '?', '#', ' ']);
             let is_numeric = port.bytes().all(|byte| byte.is_ascii_digit());
-            ((is_bracketed || is_plain) && is_numeric)
-                .then_some(())
-                .ok_or_else(url_error)
+            ((is_bracketed || is_plain) && is_numeric).then_some(()).ok_or_else(url_error)
         }
         _ => Err(url_error()),
     }

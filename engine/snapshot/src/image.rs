@@ -75,10 +75,7 @@ pub(crate) fn open<'a>(
             findings.add(Damage::Meta { index, fault }, place);
         }
     }
-    let newest = [first.ok(), second.ok()]
-        .into_iter()
-        .flatten()
-        .max_by_key(|meta| meta.txid);
+    let newest = [first.ok(), second.ok()].into_iter().flatten().max_by_key(|meta| meta.txid);
     if newest.is_none() {
         findings.add(Damage::NoMeta, DamagePlace::default());
     }
@@ -135,21 +132,13 @@ fn size_damage(size: u64) -> Option<Damage> {
 }
 
 pub(crate) fn size_without_trailer(size: u64) -> u64 {
-    if has_trailer(size) {
-        size - TRAILER_SIZE
-    } else {
-        size
-    }
+    if has_trailer(size) { size - TRAILER_SIZE } else { size }
 }
 
 /// Whether bbolt's `tx.WriteTo` wrote the meta pages: the same record twice, the second one
 /// transaction older.
 fn is_streamed(first: &Meta, second: &Meta) -> bool {
-    Some(*first)
-        == second
-            .txid
-            .checked_add(1)
-            .map(|txid| Meta { txid, ..*second })
+    Some(*first) == second.txid.checked_add(1).map(|txid| Meta { txid, ..*second })
 }
 
 type MetaResult = Result<Meta, MetaFault>;
@@ -161,11 +150,7 @@ fn read_meta_at(source: &dyn ReadAt, size: u64, offset: u64, index: u64) -> io::
     }
     source.read_exact_at(&mut bytes, offset)?;
     Ok(read_meta(&bytes, index).and_then(|meta| {
-        if index == 0 || meta.page_size == offset {
-            Ok(meta)
-        } else {
-            Err(MetaFault::PageSize)
-        }
+        if index == 0 || meta.page_size == offset { Ok(meta) } else { Err(MetaFault::PageSize) }
     }))
 }
 
@@ -192,31 +177,17 @@ pub(crate) fn check_length(image: &DatabaseImage<'_>, size: u64, findings: &mut 
     let meta = image.meta;
     let end = image.high_water().filter(|end| *end <= body_size);
     let Some(end) = end else {
-        let damage = Damage::Short {
-            pages: meta.pages,
-            present: body_size / meta.page_size,
-        };
-        let place = DamagePlace {
-            offset: Some(size),
-            ..DamagePlace::default()
-        };
+        let damage = Damage::Short { pages: meta.pages, present: body_size / meta.page_size };
+        let place = DamagePlace { offset: Some(size), ..DamagePlace::default() };
         findings.add(damage, place);
         return;
     };
-    let at_end = DamagePlace {
-        offset: Some(end),
-        ..DamagePlace::default()
-    };
+    let at_end = DamagePlace { offset: Some(end), ..DamagePlace::default() };
     let expected = end + TRAILER_SIZE;
     match size % 512 {
         0 => findings.add(
-            Damage::MissingTrailer {
-                streamed: image.streamed,
-            },
-            DamagePlace {
-                offset: Some(size),
-                ..DamagePlace::default()
-            },
+            Damage::MissingTrailer { streamed: image.streamed },
+            DamagePlace { offset: Some(size), ..DamagePlace::default() },
         ),
         TRAILER_SIZE => {
             if body_size > end {

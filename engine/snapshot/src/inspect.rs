@@ -34,10 +34,7 @@ pub struct InspectOptions {
 
 impl Default for InspectOptions {
     fn default() -> InspectOptions {
-        InspectOptions {
-            max_reasons: 20,
-            hash_kv: false,
-        }
+        InspectOptions { max_reasons: 20, hash_kv: false }
     }
 }
 
@@ -92,10 +89,7 @@ pub fn inspect(path: &Path, options: &InspectOptions) -> Result<SnapshotReport, 
 
 /// Opens a regular file. Opening a pipe or device could block or have side effects.
 pub(crate) fn open(path: &Path) -> Result<File, ReadError> {
-    let open_error = |source| ReadError::Open {
-        path: path.to_owned(),
-        source,
-    };
+    let open_error = |source| ReadError::Open { path: path.to_owned(), source };
     if !std::fs::metadata(path).map_err(open_error)?.is_file() {
         let path = path.to_owned();
         return Err(ReadError::NotAFile { path });
@@ -134,14 +128,10 @@ pub(crate) fn inspect_hashed(
         let known = hashed.and_then(|hashed| hashed.sums(size, &marks.offsets));
         let hashing =
             scope.spawn(|| known.map_or_else(|| digest(source, size, &marks.offsets), Ok));
-        let database = image
-            .as_ref()
-            .map(|image| read_database(image, options, &mut findings))
-            .transpose();
+        let database =
+            image.as_ref().map(|image| read_database(image, options, &mut findings)).transpose();
         // INVARIANT: the hashing thread doesn't panic; if it did, the panic would continue here.
-        let sums = hashing
-            .join()
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        let sums = hashing.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         (sums, database)
     });
     let (sums, file_sum) = sums?;
@@ -174,17 +164,12 @@ impl DigestMarks {
     fn new(image: Option<&DatabaseImage<'_>>, size: u64) -> DigestMarks {
         let trailer =
             (has_trailer(size) && size >= MIN_FILE_SIZE).then(|| size_without_trailer(size));
-        let high_water = image.and_then(DatabaseImage::high_water).filter(|end| {
-            size.checked_sub(TRAILER_SIZE)
-                .is_some_and(|limit| *end <= limit)
-        });
+        let high_water = image
+            .and_then(DatabaseImage::high_water)
+            .filter(|end| size.checked_sub(TRAILER_SIZE).is_some_and(|limit| *end <= limit));
         let mut offsets: Vec<u64> = [trailer, high_water].into_iter().flatten().collect();
         offsets.sort_unstable();
-        DigestMarks {
-            offsets,
-            trailer,
-            high_water,
-        }
+        DigestMarks { offsets, trailer, high_water }
     }
 
     fn sum_at(&self, sums: &[Sha256Sum], mark: Option<u64>) -> Option<Sha256Sum> {
@@ -226,10 +211,7 @@ impl DigestMarks {
 }
 
 fn place_at(offset: u64) -> DamagePlace {
-    DamagePlace {
-        offset: Some(offset),
-        ..DamagePlace::default()
-    }
+    DamagePlace { offset: Some(offset), ..DamagePlace::default() }
 }
 
 /// Walks the tree, then runs the checks that need the whole tree.
@@ -270,11 +252,7 @@ fn last_hash_kv(
     // A server without records after its compaction continues from that revision.
     let revision = database.revision.max(compact_revision);
     match hash_image(image, revision, compact_revision) {
-        Ok(hash) => Ok(Some(SnapshotHashKv {
-            hash,
-            revision,
-            compact_revision,
-        })),
+        Ok(hash) => Ok(Some(SnapshotHashKv { hash, revision, compact_revision })),
         Err(HashKvError::Read(ReadError::Read { source })) => Err(source),
         // INVARIANT: the last revision is in the file's history, and the walk found no damage.
         Err(_) => Ok(None),

@@ -67,17 +67,10 @@ fn pair_within(
         first.and(second)?;
         let end = left.end.into_iter().chain(right.end).min();
         let mut lists = [&left, &right].map(|window| window.records.iter().peekable());
-        while let Some(key) = lists
-            .iter_mut()
-            .filter_map(|list| Some(list.peek()?.0))
-            .min()
+        while let Some(key) = lists.iter_mut().filter_map(|list| Some(list.peek()?.0)).min()
             && end.is_none_or(|end| key < end)
         {
-            visit(
-                lists
-                    .each_mut()
-                    .map(|list| Some(list.next_if(|next| next.0 == key)?.1)),
-            );
+            visit(lists.each_mut().map(|list| Some(list.next_if(|next| next.0 == key)?.1)));
         }
         if end.is_none() {
             return Ok(());
@@ -148,10 +141,7 @@ mod tests {
             KeyHistory::of_source(Writer::new(etcd(puts(count, b"v"))).build().snapshot()).unwrap()
         });
         // The short one has deleted its first key by then. Ten keys are ignored.
-        let sides = [&short, &long].map(|history| KeysAt {
-            history,
-            revision: 251,
-        });
+        let sides = [&short, &long].map(|history| KeysAt { history, revision: 251 });
         for capacity in [4, 50, 1000] {
             let (mut same, mut only_long) = (0, 0);
             let count = |[a, b]: [Option<LiveKey>; 2]| {

@@ -98,10 +98,7 @@ impl<F: Fn(&[u8]) -> bool> KeyScan<'_, F> {
             }
             let totals = keys.entry(key.into()).or_insert_with(|| {
                 used += ENTRY_SIZE + key.len();
-                Totals {
-                    first_revision: event.revision,
-                    ..Totals::default()
-                }
+                Totals { first_revision: event.revision, ..Totals::default() }
             });
             totals.add(&event);
             while used > self.memory && keys.len() > 1 {

@@ -74,11 +74,7 @@ fn string<'a>(tag: u8, rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 #[inline]
 fn integer(tag: u8, rest: &mut &[u8]) -> Option<i64> {
-    if skip_tag(tag, rest) {
-        varint(rest)
-    } else {
-        Some(0)
-    }
+    if skip_tag(tag, rest) { varint(rest) } else { Some(0) }
 }
 
 /// Reads up to nine bytes: 63 bits.

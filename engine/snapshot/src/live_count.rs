@@ -70,17 +70,13 @@ mod tests {
     /// count.
     fn counts(file: &[u8], limit: usize) -> (Option<u64>, u64) {
         let size = file.len() as u64;
-        let image = image::open(&file, size, &mut Findings::new(1))
-            .unwrap()
-            .unwrap();
+        let image = image::open(&file, size, &mut Findings::new(1)).unwrap().unwrap();
         let seed = Seed::default();
         let live_keys = |limit| LiveKeys::with_limit(KeyPartition::ALL, limit);
         let compaction = Compaction::read(&image).unwrap();
         let key_bucket = KeyBucket::new(live_keys(limit), compaction.revision(), seed);
         let mut content = Content::new(key_bucket);
-        TreeWalk::new(&image, &mut content, &mut Findings::new(1))
-            .run()
-            .unwrap();
+        TreeWalk::new(&image, &mut content, &mut Findings::new(1)).run().unwrap();
         let exact = count_live_keys(&image, seed, live_keys(usize::MAX)).unwrap();
         let in_parts = count_live_keys(&image, seed, live_keys(20)).unwrap();
         assert_eq!(in_parts, exact);
@@ -130,10 +126,9 @@ mod tests {
         };
         let mut buckets = etcd(changes.iter().zip(2..).map(entry).collect());
         let meta = buckets.get_mut(&b"meta"[..]).unwrap();
-        for (name, main) in [
-            (&b"scheduledCompactRev"[..], scheduled),
-            (b"finishedCompactRev", finished),
-        ] {
+        for (name, main) in
+            [(&b"scheduledCompactRev"[..], scheduled), (b"finishedCompactRev", finished)]
+        {
             let entry = meta.iter_mut().find(|entry| entry.0 == name).unwrap();
             entry.1 = revision(main, 0);
         }

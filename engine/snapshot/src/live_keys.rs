@@ -83,10 +83,7 @@ impl LiveKeys {
 
     /// Adds a put or a tombstone, for an exact count.
     pub(crate) fn set_alive(&mut self, key: Fingerprint, is_alive: bool) {
-        let liveness = Liveness {
-            before: !is_alive,
-            after: is_alive,
-        };
+        let liveness = Liveness { before: !is_alive, after: is_alive };
         self.add(key, liveness);
     }
 
@@ -111,18 +108,12 @@ impl LiveKeys {
     fn flush(&mut self) {
         // Load the hash table's memory for the whole batch at once. Later lookups would each wait
         // for it.
-        let known = self
-            .pending
-            .iter()
-            .filter(|(key, _)| self.keys.contains(key));
+        let known = self.pending.iter().filter(|(key, _)| self.keys.contains(key));
         std::hint::black_box(known.count());
         let pending = std::mem::take(&mut self.pending);
         for (key, liveness) in &pending {
-            let was_alive = if liveness.after {
-                !self.keys.insert(*key)
-            } else {
-                self.keys.remove(key)
-            };
+            let was_alive =
+                if liveness.after { !self.keys.insert(*key) } else { self.keys.remove(key) };
             self.contradicted |= was_alive != liveness.before;
         }
         self.pending = pending;

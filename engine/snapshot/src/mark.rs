@@ -33,9 +33,6 @@ pub fn is_rewritten(file: &dyn ReadAt) -> io::Result<bool> {
     let mut root = vec![0; meta.page_size as usize];
     file.read_exact_at(&mut root, offset)?;
     let buckets = node::buckets(&root);
-    let has_own_pages = buckets
-        .sound
-        .iter()
-        .all(|entry| entry.inline_page().is_none());
+    let has_own_pages = buckets.sound.iter().all(|entry| entry.inline_page().is_none());
     Ok(buckets.is_whole && !buckets.sound.is_empty() && has_own_pages)
 }

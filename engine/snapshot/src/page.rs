@@ -63,15 +63,7 @@ impl Page {
         let size = (u64::from(overflow) + 1) * page_size;
         let loaded = head.len() as u64;
         read_range(reader, &mut head, loaded, size.min(MAX_LOADED), offset)?;
-        Ok(Ok(Page {
-            id,
-            kind,
-            overflow,
-            count: header.count,
-            offset,
-            size,
-            head,
-        }))
+        Ok(Ok(Page { id, kind, overflow, count: header.count, offset, size, head }))
     }
 
     pub(crate) fn view<'p>(&'p self, source: &'p dyn ReadAt) -> PageView<'p> {
@@ -231,12 +223,7 @@ impl<'p> PageView<'p> {
             .ok()
             .zip(usize::try_from(start + length).ok())
             .and_then(|(start, end)| self.head.get(start..end));
-        ByteRange {
-            source: self.source,
-            loaded,
-            offset: self.offset + start,
-            length,
-        }
+        ByteRange { source: self.source, loaded, offset: self.offset + start, length }
     }
 }
 

@@ -11,11 +11,7 @@ impl PageSet {
     pub(crate) fn new(limit: u64) -> PageSet {
         // At most 2^28 pages: files are limited to MAX_FILE_SIZE, and pages have at least 1 KiB.
         let words = usize::try_from(limit.div_ceil(64)).unwrap_or(usize::MAX);
-        PageSet {
-            words: vec![0; words],
-            limit,
-            count: 0,
-        }
+        PageSet { words: vec![0; words], limit, count: 0 }
     }
 
     /// Adds a page. Returns whether it was in range and new.
@@ -34,9 +30,7 @@ impl PageSet {
     }
 
     pub(crate) fn contains(&self, page: u64) -> bool {
-        self.words
-            .get((page / 64) as usize)
-            .is_some_and(|word| word & (1 << (page % 64)) != 0)
+        self.words.get((page / 64) as usize).is_some_and(|word| word & (1 << (page % 64)) != 0)
     }
 
     pub(crate) fn count(&self) -> u64 {

@@ -33,11 +33,7 @@ pub(crate) struct MessageScanner {
 
 impl MessageScanner {
     pub(crate) fn new() -> MessageScanner {
-        MessageScanner {
-            state: ScanState::Tag,
-            varint: 0,
-            shift: 0,
-        }
+        MessageScanner { state: ScanState::Tag, varint: 0, shift: 0 }
     }
 
     /// Accepts the next chunk of the message.
@@ -180,12 +176,8 @@ mod tests {
     #[test]
     fn fields_do_not_depend_on_chunks() {
         let whole: &[u8] = b"\x0a\x03foo\x10\x96\x01\x2a\x00\x31\x01\x02\x03\x04\x05\x06\x07\x08\x30\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
-        let expected = vec![
-            (1, b"foo".to_vec(), 0),
-            (2, vec![], 150),
-            (5, vec![], 0),
-            (6, vec![], u64::MAX),
-        ];
+        let expected =
+            vec![(1, b"foo".to_vec(), 0), (2, vec![], 150), (5, vec![], 0), (6, vec![], u64::MAX)];
         for cut in 0..=whole.len() {
             let (left, right) = whole.split_at(cut);
             assert_eq!(fields(&[left, right]), Ok(expected.clone()), "cut at {cut}");

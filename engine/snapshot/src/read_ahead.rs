@@ -21,13 +21,7 @@ pub(crate) struct ReadAhead<'a> {
 
 impl<'a> ReadAhead<'a> {
     pub(crate) fn new(source: &'a dyn ReadAt, end: u64) -> ReadAhead<'a> {
-        ReadAhead {
-            source,
-            end,
-            buffer: Vec::new(),
-            buffer_offset: 0,
-            next_offset: 0,
-        }
+        ReadAhead { source, end, buffer: Vec::new(), buffer_offset: 0, next_offset: 0 }
     }
 
     /// Fills `target` from `offset`.
@@ -95,11 +89,8 @@ mod tests {
         let bytes: Vec<u8> = (0..400_000_u32).map(|i| (i / 7) as u8).collect();
         let page_size = 4096;
         for (fails_after, max_reads) in [(u64::MAX, 25), (300_000, 80)] {
-            let source = FailingSource {
-                bytes: bytes.clone(),
-                fails_after,
-                reads: AtomicU64::new(0),
-            };
+            let source =
+                FailingSource { bytes: bytes.clone(), fails_after, reads: AtomicU64::new(0) };
             let mut reader = ReadAhead::new(&source, bytes.len() as u64);
             let mut page = vec![0; page_size];
             // Adjacent pages, pages in reverse order, and larger pages.

@@ -43,10 +43,7 @@ pub(crate) fn parse_revision_key(key: &[u8]) -> Option<RevisionKey> {
         (bytes, b"t") => (bytes, true),
         _ => return None,
     };
-    Some(RevisionKey {
-        revision: parse_revision(bytes)?,
-        is_tombstone,
-    })
+    Some(RevisionKey { revision: parse_revision(bytes)?, is_tombstone })
 }
 
 /// A record of bucket `key`, without its key and value.
@@ -113,12 +110,7 @@ impl<'s> RecordScanner<'s> {
             lease: 0,
             encryption: None,
         };
-        RecordScanner {
-            seed,
-            message: MessageScanner::new(),
-            key,
-            record,
-        }
+        RecordScanner { seed, message: MessageScanner::new(), key, record }
     }
 
     #[inline]
@@ -208,9 +200,7 @@ impl KeyRecord {
 }
 
 pub(crate) fn is_possible_record(record: &KeyValue<'_>, key: RevisionKey) -> bool {
-    KeyRecord::with_key(record, Fingerprint::default())
-        .contradiction(key)
-        .is_none()
+    KeyRecord::with_key(record, Fingerprint::default()).contradiction(key).is_none()
 }
 
 /// Statistics of bucket `key`.
@@ -273,9 +263,7 @@ impl KeyBucket {
         };
         self.revision = key.revision.main;
         self.statistics.records += 1;
-        self.statistics
-            .first_revision
-            .get_or_insert(key.revision.main);
+        self.statistics.first_revision.get_or_insert(key.revision.main);
         let Ok(record) = result else {
             let what = "it is not a valid mvccpb.KeyValue";
             findings.add(Damage::Record { what }, position.place());
@@ -307,10 +295,7 @@ impl KeyBucket {
         } else {
             key.revision.main > self.compacted && (key.is_tombstone || record.version != 1)
         };
-        Liveness {
-            before,
-            after: !key.is_tombstone,
-        }
+        Liveness { before, after: !key.is_tombstone }
     }
 
     fn count(&mut self, record: &KeyRecord, is_tombstone: bool) {
@@ -334,21 +319,18 @@ mod tests {
 
     /// Fields in any order and form, and invalid bytes between them.
     fn message() -> impl Strategy<Value = Vec<u8>> {
-        let integer = (
-            prop_oneof![Just(0x10), Just(0x18), Just(0x20), Just(0x30)],
-            any::<u64>(),
-            0..64_u32,
-        )
-            .prop_map(|(tag, value, shift)| {
-                let mut bytes = vec![tag];
-                let mut value = value >> shift;
-                while value > 0x7f {
-                    bytes.push(value as u8 | 0x80);
-                    value >>= 7;
-                }
-                bytes.push(value as u8);
-                bytes
-            });
+        let integer =
+            (prop_oneof![Just(0x10), Just(0x18), Just(0x20), Just(0x30)], any::<u64>(), 0..64_u32)
+                .prop_map(|(tag, value, shift)| {
+                    let mut bytes = vec![tag];
+                    let mut value = value >> shift;
+                    while value > 0x7f {
+                        bytes.push(value as u8 | 0x80);
+                        value >>= 7;
+                    }
+                    bytes.push(value as u8);
+                    bytes
+                });
         let string = (prop_oneof![Just(0x0a), Just(0x2a), Just(0x3a)], 0..20_u8)
             .prop_map(|(tag, length)| [vec![tag, length], vec![b'x'; length.into()]].concat());
         let other = proptest::collection::vec(any::<u8>(), 0..3);

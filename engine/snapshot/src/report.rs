@@ -126,8 +126,7 @@ pub struct Database {
 impl Database {
     /// The keys that clients see. etcd also counts the placeholder that a revision bump leaves.
     pub fn readable_keys(&self) -> u64 {
-        self.total_key_36
-            .saturating_sub(u64::from(self.keys.placeholders > 0))
+        self.total_key_36.saturating_sub(u64::from(self.keys.placeholders > 0))
     }
 
     /// The revision of a member that starts with this database. A compaction may have removed the

@@ -22,17 +22,13 @@ use crate::verify::{Allow, verify};
 /// If the snapshot isn't valid, or `out` can't be written.
 pub fn without_prefix(path: &Path, prefix: &[u8], out: &File) -> Result<usize, CutError> {
     let mut left_out = BTreeSet::new();
-    rewrite(
-        path,
-        out,
-        &mut |bucket, _, value| match KeyValue::read_any(value) {
-            Some(record) if bucket == b"key" && record.key.starts_with(prefix) => {
-                left_out.insert(record.key.to_vec());
-                Edit::Omit
-            }
-            _ => Edit::Keep,
-        },
-    )?;
+    rewrite(path, out, &mut |bucket, _, value| match KeyValue::read_any(value) {
+        Some(record) if bucket == b"key" && record.key.starts_with(prefix) => {
+            left_out.insert(record.key.to_vec());
+            Edit::Omit
+        }
+        _ => Edit::Keep,
+    })?;
     Ok(left_out.len())
 }
 
@@ -42,11 +38,7 @@ pub fn without_prefix(path: &Path, prefix: &[u8], out: &File) -> Result<usize, C
 /// If the snapshot isn't valid, or `out` can't be written.
 pub fn without_auth(path: &Path, out: &File) -> Result<(), CutError> {
     rewrite(path, out, &mut |bucket, key, _| {
-        if bucket == b"auth" && key == b"authEnabled" {
-            Edit::Replace(&[0])
-        } else {
-            Edit::Keep
-        }
+        if bucket == b"auth" && key == b"authEnabled" { Edit::Replace(&[0]) } else { Edit::Keep }
     })
 }
 
@@ -64,10 +56,7 @@ pub(crate) fn with_additions(
     out: &File,
 ) -> Result<(), CutError> {
     let mut omit_replaced = |bucket: &[u8], key: &[u8], _: &[u8]| {
-        if additions
-            .iter()
-            .any(|new| new.bucket == bucket && new.key == key)
-        {
+        if additions.iter().any(|new| new.bucket == bucket && new.key == key) {
             Edit::Omit
         } else {
             Edit::Keep
@@ -88,13 +77,7 @@ type Editor<'a> = &'a mut dyn FnMut(&[u8], &[u8], &[u8]) -> Edit;
 /// `out` must be empty and readable.
 fn rewrite<'a>(path: &Path, out: &'a File, edit: Editor<'a>) -> Result<(), CutError> {
     // The new file would hide damage behind a valid hash.
-    verify(
-        path,
-        None,
-        Allow {
-            missing_hash: false,
-        },
-    )?;
+    verify(path, None, Allow { missing_hash: false })?;
     copy(&KeyHistory::open(path)?, out, edit, &[])
 }
 
@@ -149,9 +132,7 @@ impl Filter<'_> {
     fn end_bucket(&mut self) {
         self.add_pending();
         if let (Ok(()), Some((name, tree))) = (&self.written, self.bucket.take()) {
-            self.written = tree
-                .finish(&mut self.pages)
-                .map(|root| self.roots.push((name, root)));
+            self.written = tree.finish(&mut self.pages).map(|root| self.roots.push((name, root)));
         }
     }
 }

@@ -75,9 +75,7 @@ pub struct RaftMeta {
 impl RaftMeta {
     /// The revision up to which history was compacted, or -1.
     pub fn compact_revision(&self) -> i64 {
-        self.scheduled_compact_revision
-            .max(self.finished_compact_revision)
-            .unwrap_or(-1)
+        self.scheduled_compact_revision.max(self.finished_compact_revision).unwrap_or(-1)
     }
 }
 
@@ -232,9 +230,7 @@ impl SmallBuckets {
             b"confState" => meta.set_conf_state(value),
             _ => return EntryCheck::Unknown,
         };
-        result.map_or(EntryCheck::Invalid("its value is malformed"), |()| {
-            EntryCheck::Known
-        })
+        result.map_or(EntryCheck::Invalid("its value is malformed"), |()| EntryCheck::Known)
     }
 
     fn add_cluster(&mut self, key: &[u8], value: &[u8]) -> EntryCheck {
@@ -243,9 +239,7 @@ impl SmallBuckets {
             b"downgrade" => set(&mut self.downgrade, serde_json::from_slice(value).ok()),
             _ => return EntryCheck::Unknown,
         };
-        result.map_or(EntryCheck::Invalid("its value is malformed"), |()| {
-            EntryCheck::Known
-        })
+        result.map_or(EntryCheck::Invalid("its value is malformed"), |()| EntryCheck::Known)
     }
 
     fn add_auth(&mut self, key: &[u8], value: &[u8]) -> EntryCheck {
@@ -284,11 +278,7 @@ impl SmallBuckets {
         if self.auth.users.len() < MAX_LISTED {
             let roles = roles.iter().map(|role| name_text(role)).collect();
             let name = name_text(&name);
-            self.auth.users.push(User {
-                name,
-                roles,
-                password,
-            });
+            self.auth.users.push(User { name, roles, password });
         }
         Ok(())
     }
@@ -378,12 +368,8 @@ fn parse_member_id(key: &[u8]) -> Option<u64> {
 
 /// Reads a semantic version: three numbers, and optionally a suffix.
 fn parse_version(value: &[u8]) -> Option<String> {
-    let text = std::str::from_utf8(value)
-        .ok()
-        .filter(|text| text.len() <= 64)?;
-    let is_plain = text
-        .bytes()
-        .all(|byte| byte.is_ascii_alphanumeric() || b".-+".contains(&byte));
+    let text = std::str::from_utf8(value).ok().filter(|text| text.len() <= 64)?;
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-+".contains(&byte));
     let numbers = text.split(['-', '+']).next()?;
     let numbers: Option<Vec<u64>> = numbers.split('.').map(|part| part.parse().ok()).collect();
     (is_plain && numbers?.len() == 3).then(|| text.to_owned())

@@ -132,18 +132,16 @@ impl TreeVisitor for TailReader<'_> {
             tail.members.extend(StoredMember::from_json(&text));
         }
         if self.bucket == b"members_removed" {
-            tail.members
-                .retain(|member| format!("{:x}", member.id).as_bytes() != key);
+            tail.members.retain(|member| format!("{:x}", member.id).as_bytes() != key);
         }
         match (self.bucket.as_slice(), key) {
             (b"key", _) => {
                 let visit = |event: KeyEvent<'_>| {
-                    tail.writes
-                        .extend((!event.key.starts_with(ignored)).then(|| TailWrite {
-                            revision: event.revision,
-                            key: event.key.to_vec(),
-                            digest: event.put.map(|_| put_digest(event.key, event.value)),
-                        }));
+                    tail.writes.extend((!event.key.starts_with(ignored)).then(|| TailWrite {
+                        revision: event.revision,
+                        key: event.key.to_vec(),
+                        digest: event.put.map(|_| put_digest(event.key, event.value)),
+                    }));
                 };
                 let until = i64::MAX;
                 Events { until, visit }.visit_entry(key, value, position, findings)?;
@@ -165,9 +163,7 @@ impl TreeVisitor for TailReader<'_> {
                 tail.raft.learners.extend(raft.learners);
             }
             (b"meta", _) => {}
-            _ => tail
-                .member_ids
-                .extend(u64::from_str_radix(&String::from_utf8_lossy(key), 16)),
+            _ => tail.member_ids.extend(u64::from_str_radix(&String::from_utf8_lossy(key), 16)),
         }
         Ok(())
     }

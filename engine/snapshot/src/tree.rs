@@ -85,12 +85,7 @@ struct Subtree<'n> {
 
 impl Subtree<'_> {
     fn root(page: u64) -> Subtree<'static> {
-        Subtree {
-            page,
-            depth: 0,
-            low: &[],
-            high: None,
-        }
+        Subtree { page, depth: 0, low: &[], high: None }
     }
 }
 
@@ -113,18 +108,11 @@ struct Cursor<'n> {
 
 impl<'n> Cursor<'n> {
     fn new(bucket: Option<&'n [u8]>) -> Cursor<'n> {
-        Cursor {
-            bucket,
-            last: Vec::new(),
-        }
+        Cursor { bucket, last: Vec::new() }
     }
 
     fn position(&self, page: u64, offset: u64) -> EntryPosition<'n> {
-        EntryPosition {
-            page,
-            offset,
-            bucket: self.bucket,
-        }
+        EntryPosition { page, offset, bucket: self.bucket }
     }
 }
 
@@ -189,10 +177,7 @@ impl<'a, V: TreeVisitor> TreeWalk<'a, V> {
         if let Some(used) = used
             && !page.fits(used, self.image.meta.page_size)
         {
-            let damage = Damage::Overflow {
-                page: page.id,
-                overflow: page.overflow,
-            };
+            let damage = Damage::Overflow { page: page.id, overflow: page.overflow };
             self.findings.add(damage, position.place());
         }
         self.buffers.push(page.into_buffer());
@@ -217,11 +202,7 @@ impl<'a, V: TreeVisitor> TreeWalk<'a, V> {
                 return Ok(None);
             };
             let is_last = index + 1 == view.count;
-            current = if is_last {
-                None
-            } else {
-                view.branch_element(index + 1, &mut next)?
-            };
+            current = if is_last { None } else { view.branch_element(index + 1, &mut next)? };
             let key = &*element.key;
             let high = current.as_ref().map(|following| &*following.key);
             let is_ordered = (index > 0 || key >= subtree.low)
@@ -303,8 +284,7 @@ impl<'a, V: TreeVisitor> TreeWalk<'a, V> {
             let position = cursor.position(view.page, element.key.offset);
             match (cursor.bucket, element.flags) {
                 (Some(_), 0) => {
-                    self.visitor
-                        .visit_entry(&key, &element.value, position, self.findings)?;
+                    self.visitor.visit_entry(&key, &element.value, position, self.findings)?;
                 }
                 (None, BUCKET_FLAG) => self.walk_bucket(&key, &element.value, position)?,
                 (None, 0) => {
@@ -328,10 +308,7 @@ impl<'a, V: TreeVisitor> TreeWalk<'a, V> {
         value: &ByteRange<'_>,
         position: EntryPosition<'_>,
     ) -> io::Result<()> {
-        let position = EntryPosition {
-            bucket: Some(name),
-            ..position
-        };
+        let position = EntryPosition { bucket: Some(name), ..position };
         let Some(bytes) = value.read_all(MAX_INLINE_SIZE)? else {
             self.findings.add(Damage::BucketHeader, position.place());
             return Ok(());
@@ -384,29 +361,19 @@ impl<'a, V: TreeVisitor> TreeWalk<'a, V> {
     }
 
     fn report_count(&mut self, view: &PageView<'_>, cursor: &Cursor<'_>) {
-        let damage = Damage::Count {
-            page: view.page,
-            count: view.count,
-        };
+        let damage = Damage::Count { page: view.page, count: view.count };
         let position = cursor.position(view.page, view.offset);
         self.findings.add(damage, position.place());
     }
 
     fn report_element(&mut self, view: &PageView<'_>, element: u16, cursor: &Cursor<'_>) {
-        let damage = Damage::Element {
-            page: view.page,
-            kind: view.kind,
-            element,
-        };
+        let damage = Damage::Element { page: view.page, kind: view.kind, element };
         let position = cursor.position(view.page, view.element_offset(element));
         self.findings.add(damage, position.place());
     }
 
     fn report_order(&mut self, view: &PageView<'_>, element: u16, cursor: &Cursor<'_>) {
-        let damage = Damage::Order {
-            page: view.page,
-            element,
-        };
+        let damage = Damage::Order { page: view.page, element };
         let position = cursor.position(view.page, view.element_offset(element));
         self.findings.add(damage, position.place());
     }

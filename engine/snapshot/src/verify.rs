@@ -154,11 +154,8 @@ pub fn verify_with_progress(
     hashed: Option<&StreamDigest>,
     has_read: &(dyn Fn(u64) + Sync),
 ) -> Result<VerifiedSnapshot, VerifyError> {
-    let report = inspect_hashed(
-        &Counted(open(path)?, has_read),
-        &InspectOptions::default(),
-        hashed,
-    )?;
+    let report =
+        inspect_hashed(&Counted(open(path)?, has_read), &InspectOptions::default(), hashed)?;
     let mut reasons = Vec::new();
     if let Some(expected) = expected.map(hex::encode)
         && expected != report.sha256
@@ -186,10 +183,7 @@ pub fn verify_with_progress(
                 .map(|hashed| hashed.checksum.clone()),
             report,
         }),
-        _ => Err(VerifyError::Rejected {
-            report: Box::new(report),
-            reasons,
-        }),
+        _ => Err(VerifyError::Rejected { report: Box::new(report), reasons }),
     }
 }
 
@@ -205,8 +199,7 @@ pub struct InvalidSha256 {
 /// If the text is anything else.
 pub fn parse_sha256(text: &str) -> Result<[u8; 32], InvalidSha256> {
     let mut sum = [0; 32];
-    hex::decode_to_slice(text.trim(), &mut sum).map_err(|_| InvalidSha256 {
-        text: text.to_owned(),
-    })?;
+    hex::decode_to_slice(text.trim(), &mut sum)
+        .map_err(|_| InvalidSha256 { text: text.to_owned() })?;
     Ok(sum)
 }

@@ -59,14 +59,11 @@ impl Wal {
     pub fn replay_version(&self, base: Option<&Database>) -> Option<MinorVersion> {
         let stored = base.and_then(|database| database.server_fit.least);
         // Only etcd 3.4 stores an index without its term.
-        let by_index = base
-            .and_then(|database| database.meta.consistent_index)
-            .map(|_| MinorVersion(3, 4));
+        let by_index =
+            base.and_then(|database| database.meta.consistent_index).map(|_| MinorVersion(3, 4));
         // A cluster has the version 3.0 until all of its members have started.
         let shown = stored.max(self.entries.version());
-        shown
-            .filter(|version| *version > MinorVersion(3, 0))
-            .or(by_index)
+        shown.filter(|version| *version > MinorVersion(3, 0)).or(by_index)
     }
 
     /// Forgets all entries: the log goes on after this index.
@@ -96,19 +93,13 @@ pub struct WalReader {
 impl WalReader {
     /// Puts and deletions of keys that start with `ignored` don't count as writes.
     pub fn new(ignored: &'static [u8]) -> Self {
-        Self {
-            ignored,
-            ..Self::default()
-        }
+        Self { ignored, ..Self::default() }
     }
 
     /// Also keeps the requests after this index, for [`Wal::for_replay`].
     #[must_use]
     pub fn keeping(self, index: u64) -> Self {
-        Self {
-            keep_after: Some(index),
-            ..self
-        }
+        Self { keep_after: Some(index), ..self }
     }
 
     /// The log so far.
@@ -200,10 +191,7 @@ impl WalReader {
             return Some(0);
         }
         let padded = rest.get(..usize::try_from(length + padding).ok()?)?;
-        if self
-            .read_record(&padded[..usize::try_from(length).ok()?])
-            .is_some()
-        {
+        if self.read_record(&padded[..usize::try_from(length).ok()?]).is_some() {
             self.offset += LENGTH_BYTES as u64 + length + padding;
         } else if self.is_last_file && is_torn(self.offset + LENGTH_BYTES as u64, padded) {
             // It was never synced, so never confirmed. etcd drops it at its next start.
@@ -238,10 +226,7 @@ impl WalReader {
             (ENTRY, [_, term, index]) => {
                 self.add_entry(term, index, &[]);
                 let change = MemberChange::read(part(&data, 4));
-                self.wal
-                    .entries
-                    .member_changes
-                    .extend(change.map(|change| (index, change)));
+                self.wal.entries.member_changes.extend(change.map(|change| (index, change)));
             }
             (STATE, [_, _, commit]) => wal.commit_index = commit,
             (SNAPSHOT, [index, term, _]) => {
@@ -272,9 +257,7 @@ impl WalReader {
             wal.entries.terms.insert(index, term);
         }
         let Some(request) = Request::read(data) else {
-            wal.entries
-                .versions
-                .extend(cluster_version(data).map(|version| (index, version)));
+            wal.entries.versions.extend(cluster_version(data).map(|version| (index, version)));
             return;
         };
         if request.is_write(self.ignored) {
@@ -290,10 +273,7 @@ impl WalReader {
 fn read_message(message: &[u8]) -> Option<([u64; 3], Vec<u8>)> {
     let (mut integers, mut data) = ([0; 3], Vec::new());
     let read = parse_message(message, |field| match field {
-        Field::Varint {
-            number: number @ 1..=3,
-            value,
-        } => integers[number as usize - 1] = value,
+        Field::Varint { number: number @ 1..=3, value } => integers[number as usize - 1] = value,
         Field::Chunk { number: 3, bytes } => data.extend_from_slice(bytes),
         _ => {}
     });
@@ -403,10 +383,7 @@ mod tests {
     fn a_log_for_replay_has_the_kept_requests_and_commits_them() {
         let (bytes, _) = log(&[(3, 1), (3, 2), (3, 3), (3, 4), (4, 3)]);
         let wal = read(&read(&bytes, 64).for_replay(5, 6), 64);
-        assert_eq!(
-            (wal.base_index, wal.last_index, wal.commit_index),
-            (1, 3, 3)
-        );
+        assert_eq!((wal.base_index, wal.last_index, wal.commit_index), (1, 3, 3));
         assert_eq!((wal.entries.writes.len(), wal.damage), (2, None));
     }
 
@@ -414,12 +391,7 @@ mod tests {
     fn the_last_entry_that_shows_a_version_decides_who_replays() {
         let field = |number, bytes: &[u8]| with_bytes(Vec::new(), number, bytes);
         let in_v2 = |version: &str| {
-            [
-                field(2, b"PUT"),
-                field(3, b"/0/version"),
-                field(4, version.as_bytes()),
-            ]
-            .concat()
+            [field(2, b"PUT"), field(3, b"/0/version"), field(4, version.as_bytes())].concat()
         };
         let version = |entries: &[&[u8]]| {
             let mut reader = WalReader::new(b"probe");
@@ -428,10 +400,7 @@ mod tests {
             }
             Some(reader.finish().replay_version(None)?.to_string())
         };
-        let (in_v3, user) = (
-            field(1300, &field(1, b"3.6.0")),
-            field(1100, &field(4, b"hash")),
-        );
+        let (in_v3, user) = (field(1300, &field(1, b"3.6.0")), field(1100, &field(4, b"hash")));
         assert_eq!(version(&[&in_v2("3.0.0")]), None);
         assert_eq!(version(&[&in_v2("3.0.0"), &in_v2("3.4.0")]).unwrap(), "3.4");
         assert_eq!(version(&[&in_v2("3.4.0"), &user]).unwrap(), "3.5");

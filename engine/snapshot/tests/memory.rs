@@ -37,24 +37,16 @@ impl ReadAt for SparseSource {
 /// In KiB, for this process.
 fn peak_memory() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status
-        .lines()
-        .find(|line| line.starts_with("VmHWM"))
-        .unwrap();
+    let line = status.lines().find(|line| line.starts_with("VmHWM")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
-const OPTIONS: InspectOptions = InspectOptions {
-    max_reasons: 20,
-    hash_kv: true,
-};
+const OPTIONS: InspectOptions = InspectOptions { max_reasons: 20, hash_kv: true };
 
 /// A file whose last page is a leaf with one value, which takes up nearly all of the `size` bytes.
 fn one_huge_value(size: u64) -> SparseSource {
-    let mut writer = Writer::new(etcd(vec![(
-        revision(2, 0),
-        record(b"k", 2, 2, 1, &[b'x'; 5000]),
-    )]));
+    let mut writer =
+        Writer::new(etcd(vec![(revision(2, 0), record(b"k", 2, 2, 1, &[b'x'; 5000]))]));
     writer.inline = true;
     let mut image = writer.build();
     let page_size = image.page_size as u64;
@@ -82,10 +74,7 @@ fn one_huge_value(size: u64) -> SparseSource {
         image.put_u64(at + 56, pages);
         image.sum_meta(meta as u64);
     }
-    SparseSource {
-        head: image.bytes,
-        size: size + 32,
-    }
+    SparseSource { head: image.bytes, size: size + 32 }
 }
 
 #[test]
@@ -116,12 +105,8 @@ fn false_sizes_take_no_memory() {
     let added = peak_memory() - before;
     assert!(added < 16 << 10, "{added} KiB");
     // The whole value was read, and only the zeros after its fields are invalid.
-    let codes: Vec<_> = report
-        .verdict
-        .reasons()
-        .iter()
-        .map(|reason| reason.damage.code())
-        .collect();
+    let codes: Vec<_> =
+        report.verdict.reasons().iter().map(|reason| reason.damage.code()).collect();
     assert_eq!(codes, ["record", "trailer"]);
     assert!(hash.is_err());
     assert_eq!(report.database.unwrap().total_key, 12);

@@ -31,12 +31,8 @@ pub struct ActivityProgress {
 impl Activity {
     /// `what` is as in "verifying the snapshot"; `total` is in bytes, or 0 if it is unknown.
     pub fn start(what: &'static str, total: u64) -> Self {
-        let state = Arc::new(State {
-            what,
-            started: Instant::now(),
-            done: AtomicU64::new(0),
-            total,
-        });
+        let state =
+            Arc::new(State { what, started: Instant::now(), done: AtomicU64::new(0), total });
         let mut current = CURRENT.lock().unwrap_or_else(PoisonError::into_inner);
         current.retain(|other| other.strong_count() > 0);
         current.push(Arc::downgrade(&state));

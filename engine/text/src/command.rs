@@ -145,9 +145,7 @@ impl fmt::Display for Command {
             None if self.overrides.is_empty() => {}
             None => write!(f, " --reason {REASON_PLACEHOLDER}")?,
         }
-        self.flags
-            .iter()
-            .try_for_each(|flag| write!(f, " {}", quote(flag)))
+        self.flags.iter().try_for_each(|flag| write!(f, " {}", quote(flag)))
     }
 }
 

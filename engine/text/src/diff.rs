@@ -61,9 +61,7 @@ impl<'a> LineDiff<'a> {
     }
 
     fn lines_of(&self, ops: &[DiffOp]) -> impl Iterator<Item = Line<'a>> {
-        let changes = ops
-            .iter()
-            .flat_map(|op| op.iter_changes(&self.old, &self.new));
+        let changes = ops.iter().flat_map(|op| op.iter_changes(&self.old, &self.new));
         changes.map(|change| Line {
             text: change.value(),
             old: change.old_index(),
@@ -105,13 +103,7 @@ fn shortest(old: &[usize], new: &[usize], steps: usize) -> Option<Vec<DiffOp>> {
     if !is_found_within(old, new, budget) {
         return None;
     }
-    Some(capture_diff(
-        Algorithm::RawMyers,
-        old,
-        0..old.len(),
-        new,
-        0..new.len(),
-    ))
+    Some(capture_diff(Algorithm::RawMyers, old, 0..old.len(), new, 0..new.len()))
 }
 
 /// Runs Myers' search only to count its steps, because the library can only be stopped by a clock.
@@ -149,10 +141,7 @@ fn is_found_within(old: &[usize], new: &[usize], budget: usize) -> bool {
 fn around_anchors(old: &[usize], new: &[usize]) -> Vec<DiffOp> {
     let mut ops = Vec::new();
     let mut from = (0, 0);
-    for (x, y) in anchors(old, new)
-        .into_iter()
-        .chain([(old.len(), new.len())])
-    {
+    for (x, y) in anchors(old, new).into_iter().chain([(old.len(), new.len())]) {
         match shortest(&old[from.0..x], &new[from.1..y], 0) {
             Some(found) => ops.extend(found.iter().map(|op| moved(op, from.0, from.1))),
             None => ops.push(op(DiffTag::Replace, from.0..x, from.1..y)),
@@ -181,9 +170,7 @@ fn anchors(old: &[usize], new: &[usize]) -> Vec<(usize, usize)> {
         places[*line].push(y);
     }
     let pairs = old.iter().enumerate();
-    let pairs: Vec<_> = pairs
-        .filter_map(|(x, line)| Some((x, places[*line].pop()?)))
-        .collect();
+    let pairs: Vec<_> = pairs.filter_map(|(x, line)| Some((x, places[*line].pop()?))).collect();
 
     // For each length, the pair that ends a chain of that length earliest.
     let mut ends: Vec<usize> = Vec::new();
@@ -204,38 +191,17 @@ fn anchors(old: &[usize], new: &[usize]) -> Vec<(usize, usize)> {
 
 fn moved(original: &DiffOp, old_by: usize, new_by: usize) -> DiffOp {
     let (tag, old, new) = original.as_tag_tuple();
-    op(
-        tag,
-        old.start + old_by..old.end + old_by,
-        new.start + new_by..new.end + new_by,
-    )
+    op(tag, old.start + old_by..old.end + old_by, new.start + new_by..new.end + new_by)
 }
 
 fn op(tag: DiffTag, old: Range<usize>, new: Range<usize>) -> DiffOp {
     let (old_index, old_len) = (old.start, old.len());
     let (new_index, new_len) = (new.start, new.len());
     match tag {
-        DiffTag::Equal => DiffOp::Equal {
-            old_index,
-            new_index,
-            len: old_len,
-        },
-        DiffTag::Delete => DiffOp::Delete {
-            old_index,
-            old_len,
-            new_index,
-        },
-        DiffTag::Insert => DiffOp::Insert {
-            old_index,
-            new_index,
-            new_len,
-        },
-        DiffTag::Replace => DiffOp::Replace {
-            old_index,
-            old_len,
-            new_index,
-            new_len,
-        },
+        DiffTag::Equal => DiffOp::Equal { old_index, new_index, len: old_len },
+        DiffTag::Delete => DiffOp::Delete { old_index, old_len, new_index },
+        DiffTag::Insert => DiffOp::Insert { old_index, new_index, new_len },
+        DiffTag::Replace => DiffOp::Replace { old_index, old_len, new_index, new_len },
     }
 }
 
@@ -262,15 +228,7 @@ mod tests {
     fn small_changes_get_the_usual_unified_diff() {
         let long = text(0..300);
         let edited = long.replace("\n17\n", "\nx\ny\n").replace("\n250\n", "\n");
-        let texts = [
-            "",
-            "a",
-            "a\n",
-            "a\nb\r\nc\r",
-            "b\na\na\nc\n",
-            &long,
-            &edited,
-        ];
+        let texts = ["", "a", "a\n", "a\nb\r\nc\r", "b\na\na\nc\n", &long, &edited];
         for old in texts {
             for new in texts {
                 let usual = similar::TextDiff::from_lines(old, new);
@@ -294,10 +252,7 @@ mod tests {
         let old = text(0..3000);
         assert!(check(&old, &text((0..3000).map(|n| n * 1237 % 3000))) < 6000);
         assert_eq!(check(&old, &text(3000..6000)), 6000);
-        check(
-            &text((0..5000).map(|n| n * n % 97)),
-            &text((0..5000).map(|n| n % 89)),
-        );
+        check(&text((0..5000).map(|n| n * n % 97)), &text((0..5000).map(|n| n % 89)));
     }
 
     #[test]
@@ -305,9 +260,6 @@ mod tests {
         let edited = (0..20_000).map(|n| if n % 10 == 5 { n + 20_000 } else { n });
         let (old, new) = (text(0..20_000), text(edited));
         assert_eq!(check(&old, &new), 4000);
-        assert_eq!(
-            LineDiff::new(&old, &new).hunks().matches("@@ -").count(),
-            2000
-        );
+        assert_eq!(LineDiff::new(&old, &new).hunks().matches("@@ -").count(), 2000);
     }
 }

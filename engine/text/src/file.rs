@@ -28,10 +28,7 @@ impl StagedFile {
             .tempfile_in(dir_of(path))?;
         new_file.write_all(content)?;
         new_file.as_file().sync_all()?;
-        Ok(Self {
-            new_file,
-            path: path.to_owned(),
-        })
+        Ok(Self { new_file, path: path.to_owned() })
     }
 
     /// Replaces the file.

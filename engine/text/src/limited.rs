@@ -55,9 +55,7 @@ pub fn read_text(path: &Path, limit: u64) -> io::Result<String> {
 pub fn decode(bytes: &[u8]) -> Result<String, NotUtf8> {
     let (text, _, has_errors) = UTF_8.decode(bytes);
     if has_errors {
-        let before = text
-            .chars()
-            .take_while(|c| *c != char::REPLACEMENT_CHARACTER);
+        let before = text.chars().take_while(|c| *c != char::REPLACEMENT_CHARACTER);
         let line = 1 + before.filter(|c| *c == '\n').count();
         return Err(NotUtf8 { line });
     }
@@ -95,8 +93,5 @@ fn too_large(limit: u64) -> io::Error {
         0 => format!("{limit} bytes"),
         mebibytes => format!("{mebibytes} MiB"),
     };
-    io::Error::new(
-        io::ErrorKind::FileTooLarge,
-        format!("it is larger than {size}"),
-    )
+    io::Error::new(io::ErrorKind::FileTooLarge, format!("it is larger than {size}"))
 }

@@ -15,13 +15,8 @@ const SIZE_UNITS: &[(&str, u64)] = &[
 ];
 
 /// Milliseconds of each unit, the largest first.
-const TIME_UNITS: &[(&str, u64)] = &[
-    ("d", 86_400_000),
-    ("h", 3_600_000),
-    ("m", 60_000),
-    ("s", 1_000),
-    ("ms", 1),
-];
+const TIME_UNITS: &[(&str, u64)] =
+    &[("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 /// A whole number: `3`, `-5`, `1_000_000`. Leading zeros aren't allowed: some programs read `010`
 /// as ten, others as eight.
@@ -42,9 +37,7 @@ pub fn int(text: &str) -> Option<i64> {
 pub fn mode(text: &str) -> Option<u32> {
     let octal = text.strip_prefix('0')?;
     let is_mode = matches!(octal.len(), 3 | 4) && octal.bytes().all(|b| matches!(b, b'0'..=b'7'));
-    is_mode
-        .then(|| u32::from_str_radix(octal, 8).ok())
-        .flatten()
+    is_mode.then(|| u32::from_str_radix(octal, 8).ok()).flatten()
 }
 
 /// Formats permission bits so that [`mode`] can parse them.
@@ -88,9 +81,7 @@ pub fn is_version(text: &str) -> bool {
     let is_number = |part: &&str| (1..10).contains(&part.len()) && is_digits(part);
     (2..=3).contains(&parts.len())
         && parts.iter().all(is_number)
-        && text
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || ".-+~".contains(c))
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || ".-+~".contains(c))
 }
 
 /// Whether a text is a SHA-256: 64 hexadecimal digits.
@@ -110,9 +101,7 @@ fn parse_count(digits: &str) -> Option<u64> {
 /// Removes each `_` between two digits. `None` if anything else isn't a digit.
 fn remove_separators(digits: &str) -> Option<String> {
     let groups = digits.split('_');
-    let is_valid = groups
-        .clone()
-        .all(|group| !group.is_empty() && is_digits(group));
+    let is_valid = groups.clone().all(|group| !group.is_empty() && is_digits(group));
     is_valid.then(|| groups.collect())
 }
 
@@ -150,9 +139,7 @@ mod tests {
         assert_eq!(mode("0700"), Some(0o700));
         assert_eq!(mode("01777"), Some(0o1777));
         assert_eq!(mode("0000"), Some(0));
-        for bad in [
-            "", "0", "700", "1274", "448", "0800", "07", "017777", "0o700", "-0700",
-        ] {
+        for bad in ["", "0", "700", "1274", "448", "0800", "07", "017777", "0o700", "-0700"] {
             assert_eq!(mode(bad), None, "{bad}");
         }
         for bits in [0, 0o7, 0o644, 0o7777] {
@@ -185,43 +172,17 @@ mod tests {
         assert_eq!(duration("1m30s"), Some(90_000));
         assert_eq!(duration("1d2h3m4s5ms"), Some(93_784_005));
         assert_eq!(duration("1_000ms"), Some(1_000));
-        for bad in [
-            "",
-            "5",
-            "30s1m",
-            "1m1m",
-            "1x",
-            "s",
-            "1m 30s",
-            "-1s",
-            "106751991168d",
-        ] {
+        for bad in ["", "5", "30s1m", "1m1m", "1x", "s", "1m 30s", "-1s", "106751991168d"] {
             assert_eq!(duration(bad), None, "{bad}");
         }
     }
 
     #[test]
     fn recognizes_versions() {
-        for good in [
-            "3.5.16",
-            "v3.5.16",
-            "3.10",
-            "3.6.0-rc.1",
-            "3.5.16+dfsg",
-            "3.4.23~beta",
-        ] {
+        for good in ["3.5.16", "v3.5.16", "3.10", "3.6.0-rc.1", "3.5.16+dfsg", "3.4.23~beta"] {
             assert!(is_version(good), "{good}");
         }
-        for bad in [
-            "",
-            "3",
-            "three",
-            "3.5.x",
-            "3.5.16 ",
-            "3..5",
-            "1.2.3.4",
-            "3.5.1234567890",
-        ] {
+        for bad in ["", "3", "three", "3.5.x", "3.5.16 ", "3..5", "1.2.3.4", "3.5.1234567890"] {
             assert!(!is_version(bad), "{bad}");
         }
     }

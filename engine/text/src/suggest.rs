@@ -34,9 +34,7 @@ pub fn sole_nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) ->
 /// usually means another thing.
 pub fn mistyped<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let limit = allowed_edits(word).min(MAX_TYPOS);
-    let close = known
-        .into_iter()
-        .filter_map(|name| Some((edits(word, name, limit)?, name)));
+    let close = known.into_iter().filter_map(|name| Some((edits(word, name, limit)?, name)));
     let (count, name) = close.min_by_key(|(count, _)| *count)?;
     (count > 0).then_some(name)
 }
@@ -57,9 +55,7 @@ fn closest<'a>(word: &str, known: &mut dyn Iterator<Item = &'a str>) -> Vec<&'a 
         .filter_map(|name| Some((distance(&lowercase, &name.to_lowercase())?, name)))
         .collect();
     let least = close.iter().map(|(distance, _)| *distance).min();
-    let best = close
-        .into_iter()
-        .filter(|(distance, _)| Some(*distance) == least);
+    let best = close.into_iter().filter(|(distance, _)| Some(*distance) == least);
     best.map(|(_, name)| name).collect()
 }
 

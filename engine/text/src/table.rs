@@ -104,10 +104,7 @@ mod tests {
     fn only_breaks_a_row_between_its_cells() {
         let rows = [["aaaa", "b b", "c"], ["a", "b", "cc"]].map(|row| row.map(str::to_owned));
         assert_eq!(super::wrapped_lines(&rows, 13), super::lines(&rows));
-        assert_eq!(
-            super::wrapped_lines(&rows, 12),
-            ["aaaa  b b\n    c", "a     b\n    cc"]
-        );
+        assert_eq!(super::wrapped_lines(&rows, 12), ["aaaa  b b\n    c", "a     b\n    cc"]);
     }
 
     #[test]

@@ -46,9 +46,7 @@ pub fn check_size(text: &str) -> Result<(), String> {
             return Err(format!("an `if` has more than {MAX_BRANCHES} branches"));
         }
         if operators(&tag) > MAX_OPERATORS {
-            return Err(format!(
-                "an expression has more than {MAX_OPERATORS} operators"
-            ));
+            return Err(format!("an expression has more than {MAX_OPERATORS} operators"));
         }
     }
     Ok(())
@@ -56,15 +54,8 @@ pub fn check_size(text: &str) -> Result<(), String> {
 
 /// The text of the next `{{ ... }}` or `{% ... %}`, without its strings. Advances `rest`.
 fn next_tag(rest: &mut &str) -> Option<String> {
-    let start = rest
-        .as_bytes()
-        .windows(2)
-        .position(|pair| matches!(pair, b"{{" | b"{%"))?;
-    let end = if rest[start..].starts_with("{{") {
-        "}}"
-    } else {
-        "%}"
-    };
+    let start = rest.as_bytes().windows(2).position(|pair| matches!(pair, b"{{" | b"{%"))?;
+    let end = if rest[start..].starts_with("{{") { "}}" } else { "%}" };
     let inside = &rest[start + 2..];
     let (mut tag, mut quote, mut braces) = (String::new(), None, 0_usize);
     let mut chars = inside.char_indices();
@@ -101,24 +92,13 @@ mod tests {
     #[test]
     fn refuses_only_long_chains() {
         let chain = |link: &str| format!("{{{{ a{} }}}}", link.repeat(400));
-        for link in [
-            "+1",
-            ".b",
-            "|lower",
-            "[0]",
-            " or b",
-            " if b else c",
-            "~'}}'",
-        ] {
+        for link in ["+1", ".b", "|lower", "[0]", " or b", " if b else c", "~'}}'"] {
             assert!(check_size(&chain(link)).is_err(), "{link}");
         }
         let branches = format!("{{% if a %}}{}", "{%- elif b %}".repeat(200));
         assert!(check_size(&branches).is_err());
         let many = "{% if a %}{{ a.b + 1 }}{% elif b %}-{% endif %}".repeat(1000);
         assert_eq!(check_size(&many), Ok(()));
-        assert_eq!(
-            check_size(&format!("{{{{ '{}' }}}}", "+".repeat(999))),
-            Ok(())
-        );
+        assert_eq!(check_size(&format!("{{{{ '{}' }}}}", "+".repeat(999))), Ok(()));
     }
 }

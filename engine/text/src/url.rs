@@ -28,9 +28,7 @@ pub fn mask_passwords(text: &str) -> String {
 fn passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
     text.match_indices(":/").filter_map(|(at, _)| {
         // A URL that was taken for a relative path has lost a slash, as in `/home/ann/https:/host`.
-        let is_in_path = ["/http", "/https"]
-            .iter()
-            .any(|end| text[..at].ends_with(end));
+        let is_in_path = ["/http", "/https"].iter().any(|end| text[..at].ends_with(end));
         let start = if text[at..].starts_with("://") {
             at + "://".len()
         } else if is_in_path {
@@ -59,9 +57,7 @@ fn password_after_scheme(rest: &str, is_http: bool) -> Option<Range<usize>> {
     // People paste passwords without encoding them, so one may contain `@`, `?` or `#`.
     let before_path = after_user.split('/').next().unwrap_or_default();
     // In HTTP, only a port may follow the host, so a word there begins a password with a slash.
-    let is_word = before_path
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || c == '+')
+    let is_word = before_path.chars().all(|c| c.is_ascii_alphanumeric() || c == '+')
         && before_path.contains(|c: char| c.is_ascii_alphabetic());
     let length = match before_path.rfind('@') {
         Some(length) => length,

@@ -38,10 +38,7 @@ pub(crate) fn frames(host: &HostName, began: Instant, frames: &[Frame]) {
     if !enabled!(Level::DEBUG) {
         return;
     }
-    let sizes: Vec<_> = frames
-        .iter()
-        .map(|frame| (frame.tag(), frame.payload.len()))
-        .collect();
+    let sizes: Vec<_> = frames.iter().map(|frame| (frame.tag(), frame.payload.len())).collect();
     debug!(%host, ms = began.elapsed().as_millis(), frames = ?sizes, "answer");
 }
 
@@ -233,19 +230,13 @@ fn by_name<'a, T: 'a>(
     all: impl IntoIterator<Item = (&'a String, &'a T)>,
     describe: impl Fn(&T) -> Json,
 ) -> Map<String, Json> {
-    all.into_iter()
-        .map(|(name, item)| (name.clone(), describe(item)))
-        .collect()
+    all.into_iter().map(|(name, item)| (name.clone(), describe(item))).collect()
 }
 
 fn public(settings: &Settings) -> Map<String, Json> {
     let mut all = Map::new();
     for (flag, setting) in settings.iter() {
-        let value = if is_public(flag, &setting.value) {
-            setting.value.as_str()
-        } else {
-            MASK
-        };
+        let value = if is_public(flag, &setting.value) { setting.value.as_str() } else { MASK };
         all.insert(flag.to_owned(), json!(value));
     }
     all
@@ -300,9 +291,6 @@ mod tests {
 
         mask(&mut details, &KnownSecrets::new(vec![secret.to_owned()]));
 
-        assert_eq!(
-            details,
-            json!({"log": ["bad login ********"], "********": 1})
-        );
+        assert_eq!(details, json!({"log": ["bad login ********"], "********": 1}));
     }
 }

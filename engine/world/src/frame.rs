@@ -83,9 +83,7 @@ impl<R: AsyncRead + Unpin> FramePieces<R> {
                         String::from_utf8_lossy(&self.buffer[1 + NONCE_LEN + 1..end]).into_owned();
                     self.buffer.drain(..=end);
                     self.virtual_newline = false;
-                    return Some(FramePiece::Head(
-                        head.split(' ').map(str::to_owned).collect(),
-                    ));
+                    return Some(FramePiece::Head(head.split(' ').map(str::to_owned).collect()));
                 }
                 HeadMatch::Yes(_) => return self.data(newline),
             }
@@ -102,22 +100,14 @@ impl<R: AsyncRead + Unpin> FramePieces<R> {
         if std::mem::take(&mut self.virtual_newline) {
             data.remove(0);
         }
-        if data.is_empty() {
-            self.take()
-        } else {
-            Some(FramePiece::Data(data))
-        }
+        if data.is_empty() { self.take() } else { Some(FramePiece::Data(data)) }
     }
 
     /// Whether a frame begins at this newline.
     fn head_at(&self, newline: usize) -> HeadMatch {
         let rest = &self.buffer[newline + 1..];
         let seen = rest.len().min(NONCE_LEN);
-        if !self
-            .nonces
-            .iter()
-            .any(|n| n.as_bytes()[..seen] == rest[..seen])
-        {
+        if !self.nonces.iter().any(|n| n.as_bytes()[..seen] == rest[..seen]) {
             return HeadMatch::No;
         }
         if rest.len() <= NONCE_LEN {
@@ -156,11 +146,7 @@ pub struct FrameReader<R> {
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub fn new(source: R, nonce: &str) -> Self {
-        Self {
-            pieces: FramePieces::new(source, nonce),
-            current: None,
-            noise: HeadTail::new(512),
-        }
+        Self { pieces: FramePieces::new(source, nonce), current: None, noise: HeadTail::new(512) }
     }
 
     /// Output before the first frame, escaped.
@@ -176,10 +162,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         loop {
             match self.pieces.next().await {
                 Ok(Some(FramePiece::Head(head))) => {
-                    let complete = self.current.replace(Frame {
-                        head,
-                        payload: Vec::new(),
-                    });
+                    let complete = self.current.replace(Frame { head, payload: Vec::new() });
                     if complete.is_some() {
                         return complete;
                     }
@@ -190,9 +173,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 }
                 Ok(Some(FramePiece::Data(data))) => match self.current.as_mut() {
                     Some(frame) => {
-                        let room = PAYLOAD_LIMIT
-                            .saturating_sub(frame.payload.len())
-                            .min(data.len());
+                        let room =
+                            PAYLOAD_LIMIT.saturating_sub(frame.payload.len()).min(data.len());
                         frame.payload.extend_from_slice(&data[..room]);
                     }
                     None => self.noise.push(&data),
@@ -222,29 +204,23 @@ mod tests {
     fn pieces(stream: &[u8], step: usize, nonces: &[&str]) -> Vec<FramePiece> {
         let (mut tx, rx) = tokio::io::duplex(step);
         let stream = stream.to_vec();
-        tokio::runtime::Builder::new_current_thread()
-            .build()
-            .unwrap()
-            .block_on(async move {
-                let send = async move {
-                    tokio::io::AsyncWriteExt::write_all(&mut tx, &stream)
-                        .await
-                        .unwrap()
-                };
-                let read = async move {
-                    let mut pieces = FramePieces::new(rx, nonces[0]);
-                    nonces[1..].iter().for_each(|n| pieces.accept(n));
-                    let mut all: Vec<FramePiece> = Vec::new();
-                    while let Some(piece) = pieces.next().await.unwrap() {
-                        match (all.last_mut(), piece) {
-                            (Some(FramePiece::Data(old)), FramePiece::Data(new)) => old.extend(new),
-                            (_, piece) => all.push(piece),
-                        }
+        tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async move {
+            let send =
+                async move { tokio::io::AsyncWriteExt::write_all(&mut tx, &stream).await.unwrap() };
+            let read = async move {
+                let mut pieces = FramePieces::new(rx, nonces[0]);
+                nonces[1..].iter().for_each(|n| pieces.accept(n));
+                let mut all: Vec<FramePiece> = Vec::new();
+                while let Some(piece) = pieces.next().await.unwrap() {
+                    match (all.last_mut(), piece) {
+                        (Some(FramePiece::Data(old)), FramePiece::Data(new)) => old.extend(new),
+                        (_, piece) => all.push(piece),
                     }
-                    all
-                };
-                tokio::join!(send, read).1
-            })
+                }
+                all
+            };
+            tokio::join!(send, read).1
+        })
     }
 
     fn head(words: &[&str]) -> FramePiece {

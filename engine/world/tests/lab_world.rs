@@ -25,11 +25,7 @@ use runbook_run::world::{Observe, Order, World};
 fn lab(arguments: &[&str]) -> String {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/lab/lab");
     let out = Command::new(script).args(arguments).output().unwrap();
-    assert!(
-        out.status.success(),
-        "lab {arguments:?}: {}",
-        String::from_utf8_lossy(&out.stderr)
-    );
+    assert!(out.status.success(), "lab {arguments:?}: {}", String::from_utf8_lossy(&out.stderr));
     String::from_utf8(out.stdout).unwrap().trim().to_owned()
 }
 
@@ -39,9 +35,7 @@ fn set_sudo_password(settings: &mut runbook_world::WorldSettings, password: &str
         ..Default::default()
     };
     let hosts = settings.connections.keys();
-    settings.passwords = hosts
-        .map(|host| (host.clone(), passwords.clone()))
-        .collect();
+    settings.passwords = hosts.map(|host| (host.clone(), passwords.clone())).collect();
     settings.known_logins = runbook_world::KnownLogins::default();
 }
 
@@ -57,11 +51,7 @@ fn connection(user: &str) -> Connection {
             .chain(option(format!("UserKnownHostsFile={known}")))
             .chain(option("IdentitiesOnly=yes".to_owned()))
             .collect(),
-        r#become: Some(Become {
-            user: "root".into(),
-            flags: vec![],
-            program: vec![],
-        }),
+        r#become: Some(Become { user: "root".into(), flags: vec![], program: vec![] }),
         ..Connection::default()
     }
 }
@@ -79,11 +69,7 @@ async fn root(name: &str) -> Lab {
 }
 
 fn step(step: usize, actions: Vec<Action>) -> Order {
-    Order {
-        step,
-        timeout_ms: 120_000,
-        ..order("r1", actions)
-    }
+    Order { step, timeout_ms: 120_000, ..order("r1", actions) }
 }
 
 fn unit(name: &str, text: &str) -> Action {
@@ -107,15 +93,8 @@ fn service(name: &str, state: ServiceState, enabled: Option<bool>) -> Action {
 }
 
 async fn facts_of(lab: &Lab, name: &str) -> runbook_model::facts::ServiceFacts {
-    let query = ServiceQuery {
-        unit: name.into(),
-        manager: ServiceManager::Systemd,
-        run_dir: None,
-    };
-    let request = ProbeRequest {
-        services: vec![query],
-        ..ProbeRequest::default()
-    };
+    let query = ServiceQuery { unit: name.into(), manager: ServiceManager::Systemd, run_dir: None };
+    let request = ProbeRequest { services: vec![query], ..ProbeRequest::default() };
     lab.world.probe(&lab.host, &request).await.unwrap().services[name].clone()
 }
 
@@ -124,23 +103,11 @@ async fn f13_detects_that_sudo_needs_a_password() {
     let lab = host("nopass", "sudo");
     let began = Instant::now();
     let refused = lab.world.probe(&lab.host, &ProbeRequest::default()).await;
-    assert!(
-        matches!(refused, Err(HostError::SudoPassword { .. })),
-        "{refused:?}"
-    );
-    let refused = lab
-        .world
-        .lock(&lab.host, "c", &lock_facts("r1"), &Default::default())
-        .await;
-    assert!(
-        matches!(refused, Err(HostError::SudoPassword { .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(HostError::SudoPassword { .. })), "{refused:?}");
+    let refused = lab.world.lock(&lab.host, "c", &lock_facts("r1"), &Default::default()).await;
+    assert!(matches!(refused, Err(HostError::SudoPassword { .. })), "{refused:?}");
     let refused = lab.apply(step(1, vec![Action::DaemonReload])).await;
-    assert!(
-        matches!(refused, Err(HostError::SudoPassword { .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(HostError::SudoPassword { .. })), "{refused:?}");
     time_limit::time_limit(began, 8000);
 }
 
@@ -149,11 +116,7 @@ async fn sends_the_sudo_password_only_on_stdin() {
     let mut lab = host("nopass", "password");
     lab.update_settings(|settings| set_sudo_password(settings, "lab-password"));
     let lab = lab.locked("r1").await;
-    let facts = lab
-        .world
-        .probe(&lab.host, &ProbeRequest::default())
-        .await
-        .unwrap();
+    let facts = lab.world.probe(&lab.host, &ProbeRequest::default()).await.unwrap();
     assert_eq!(facts.user, "root");
     let look = "! cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null | tr '\\0' '\\n' | grep -q 'lab-pass[w]ord'";
     let look = Action::Shell {
@@ -182,68 +145,32 @@ async fn reports_a_wrong_password() {
 async fn controls_a_systemd_unit() {
     let lab = root("unit").await;
     let start = || service("rb-a", ServiceState::Running, Some(true));
-    let actions = vec![
-        unit("rb-a", "ExecStart=/bin/sleep inf"),
-        Action::DaemonReload,
-        start(),
-    ];
+    let actions = vec![unit("rb-a", "ExecStart=/bin/sleep inf"), Action::DaemonReload, start()];
     let outcomes = lab.apply(step(1, actions)).await.unwrap();
     // systemd hadn't read the new unit file yet.
-    assert_eq!(
-        outcomes,
-        [done(true), done(true), done(true)],
-        "{outcomes:?}"
-    );
+    assert_eq!(outcomes, [done(true), done(true), done(true)], "{outcomes:?}");
     let facts = facts_of(&lab, "rb-a").await;
-    assert!(
-        facts.exists && facts.enabled && facts.is_running() && facts.pid > 0,
-        "{facts:?}"
-    );
+    assert!(facts.exists && facts.enabled && facts.is_running() && facts.pid > 0, "{facts:?}");
     assert_eq!(facts.sources, ["/etc/systemd/system/rb-a.service"]);
+    assert_eq!(lab.apply(step(2, vec![start()])).await.unwrap(), [done(false)]);
     assert_eq!(
-        lab.apply(step(2, vec![start()])).await.unwrap(),
-        [done(false)]
-    );
-    assert_eq!(
-        lab.apply(step(
-            3,
-            vec![service("rb-a", ServiceState::Restarted, None)]
-        ))
-        .await
-        .unwrap(),
+        lab.apply(step(3, vec![service("rb-a", ServiceState::Restarted, None)])).await.unwrap(),
         [done(true)]
     );
     assert_ne!(facts_of(&lab, "rb-a").await.pid, facts.pid);
     let stop = || service("rb-a", ServiceState::Stopped, Some(false));
-    assert_eq!(
-        lab.apply(step(4, vec![stop()])).await.unwrap(),
-        [done(true)]
-    );
+    assert_eq!(lab.apply(step(4, vec![stop()])).await.unwrap(), [done(true)]);
     let facts = facts_of(&lab, "rb-a").await;
-    assert!(
-        facts.exists && !facts.enabled && !facts.is_running(),
-        "{facts:?}"
-    );
+    assert!(facts.exists && !facts.enabled && !facts.is_running(), "{facts:?}");
     assert_eq!(
-        lab.apply(step(
-            5,
-            vec![stop(), service("rb-none", ServiceState::Stopped, None)]
-        ))
-        .await
-        .unwrap(),
+        lab.apply(step(5, vec![stop(), service("rb-none", ServiceState::Stopped, None)]))
+            .await
+            .unwrap(),
         [done(false), done(false)]
     );
-    let outcomes = lab
-        .apply(step(
-            6,
-            vec![service("rb-none", ServiceState::Running, None)],
-        ))
-        .await
-        .unwrap();
-    assert!(
-        failed(&outcomes[0]).1.contains("there is no unit"),
-        "{outcomes:?}"
-    );
+    let outcomes =
+        lab.apply(step(6, vec![service("rb-none", ServiceState::Running, None)])).await.unwrap();
+    assert!(failed(&outcomes[0]).1.contains("there is no unit"), "{outcomes:?}");
 }
 
 #[tokio::test]
@@ -272,29 +199,18 @@ async fn f43_detects_crashing_services() {
         if let Action::Service { wait_s, .. } = &mut start {
             *wait_s = 3;
         }
-        let outcomes = lab
-            .apply(step(
-                at,
-                vec![unit(name, text), Action::DaemonReload, start],
-            ))
-            .await
-            .unwrap();
+        let outcomes =
+            lab.apply(step(at, vec![unit(name, text), Action::DaemonReload, start])).await.unwrap();
         let (_, reason, output) = failed(&outcomes[2]);
         assert!(
             reason.contains(name) && output.contains("cannot open the data"),
             "{name}: {reason}: {output}"
         );
         let stop = lab
-            .apply(step(
-                100 + at,
-                vec![service(name, ServiceState::Stopped, None)],
-            ))
+            .apply(step(100 + at, vec![service(name, ServiceState::Stopped, None)]))
             .await
             .unwrap();
-        assert!(
-            matches!(stop[..], [Outcome::Done { .. }]),
-            "{name}: {stop:?}"
-        );
+        assert!(matches!(stop[..], [Outcome::Done { .. }]), "{name}: {stop:?}");
         assert!(!facts_of(&lab, name).await.is_running(), "{name}");
     }
 }
@@ -327,10 +243,7 @@ async fn a_wait_of_zero_does_not_wait() {
 #[tokio::test]
 async fn reports_the_versions_in_package_lists() {
     let names = ["etcd-server", "no-such-package"].map(str::to_owned);
-    let request = ProbeRequest {
-        packages: names.to_vec(),
-        ..ProbeRequest::default()
-    };
+    let request = ProbeRequest { packages: names.to_vec(), ..ProbeRequest::default() };
     let lab = root("lists").await;
     let facts = lab.world.probe(&lab.host, &request).await.unwrap();
     let offered = names.map(|name| facts.offered_packages[&name].clone());
@@ -345,19 +258,10 @@ async fn installs_packages_without_starting_services() {
         packages: vec![("etcd-server".into(), None), ("etcd-client".into(), None)],
     };
     let outcomes = lab.apply(step(1, vec![install()])).await.unwrap();
-    assert!(
-        matches!(outcomes[..], [Outcome::Done { .. }]),
-        "{outcomes:?}"
-    );
+    assert!(matches!(outcomes[..], [Outcome::Done { .. }]), "{outcomes:?}");
     let facts = facts_of(&lab, "etcd").await;
-    assert!(
-        facts.exists && !facts.enabled && !facts.is_running(),
-        "{facts:?}"
-    );
-    assert_eq!(
-        lab.apply(step(2, vec![install()])).await.unwrap(),
-        [done(false)]
-    );
+    assert!(facts.exists && !facts.enabled && !facts.is_running(), "{facts:?}");
+    assert_eq!(lab.apply(step(2, vec![install()])).await.unwrap(), [done(false)]);
     let policy = Action::Shell {
         script: "[ ! -e /usr/sbin/policy-rc.d ]".into(),
         env: vec![],
@@ -366,45 +270,24 @@ async fn installs_packages_without_starting_services() {
         read_only: true,
         late: Default::default(),
     };
-    assert_eq!(
-        lab.apply(step(3, vec![policy])).await.unwrap(),
-        [done(false)]
-    );
-    let none = Action::InstallPackages {
-        packages: vec![("no-such-package-at-all".into(), None)],
-    };
+    assert_eq!(lab.apply(step(3, vec![policy])).await.unwrap(), [done(false)]);
+    let none = Action::InstallPackages { packages: vec![("no-such-package-at-all".into(), None)] };
     let outcomes = lab.apply(step(4, vec![none])).await.unwrap();
-    assert!(
-        failed(&outcomes[0]).2.contains("Unable to locate package"),
-        "{outcomes:?}"
-    );
+    assert!(failed(&outcomes[0]).2.contains("Unable to locate package"), "{outcomes:?}");
 }
 
 #[tokio::test]
 async fn creates_users_and_sets_owners() {
     let lab = root("user").await;
-    let user = || Action::User {
-        name: "rbuser".into(),
-        home: "/var/lib/rbuser".into(),
-    };
-    let access = || Access {
-        mode: 0o700,
-        owner: Some("rbuser".into()),
-        group: None,
-    };
-    let dir = || Action::Directory {
-        path: "/var/lib/rbuser/a".into(),
-        access: access(),
-    };
+    let user = || Action::User { name: "rbuser".into(), home: "/var/lib/rbuser".into() };
+    let access = || Access { mode: 0o700, owner: Some("rbuser".into()), group: None };
+    let dir = || Action::Directory { path: "/var/lib/rbuser/a".into(), access: access() };
     let actions = || vec![user(), dir()];
     assert!(matches!(
         lab.apply(step(1, actions())).await.unwrap()[..],
         [Outcome::Done { .. }, Outcome::Done { .. }]
     ));
-    assert_eq!(
-        lab.apply(step(2, actions())).await.unwrap(),
-        [done(false), done(false)]
-    );
+    assert_eq!(lab.apply(step(2, actions())).await.unwrap(), [done(false), done(false)]);
     let request = ProbeRequest {
         dirs: vec!["/var/lib/rbuser/a".into()],
         users: vec!["rbuser".into()],
@@ -416,10 +299,7 @@ async fn creates_users_and_sets_owners() {
         (found.mode, found.owner.as_str(), found.group.as_str()),
         (0o700, "rbuser", "rbuser")
     );
-    assert!(
-        facts.users["rbuser"] && facts.has_systemd && facts.user == "root",
-        "{facts:?}"
-    );
+    assert!(facts.users["rbuser"] && facts.has_systemd && facts.user == "root", "{facts:?}");
     assert_eq!(facts.os, "debian 12");
 }
 
@@ -446,20 +326,13 @@ async fn f02_an_order_with_sudo_survives_its_connection() {
     };
     let (outcomes, ()) = tokio::try_join!(lab.apply(step(1, vec![slow])), cutter).unwrap();
     assert_eq!(outcomes, [done(true)]);
-    assert_eq!(
-        exec_as_root(&["cat", &format!("{dir}/count")]).unwrap(),
-        "x"
-    );
+    assert_eq!(exec_as_root(&["cat", &format!("{dir}/count")]).unwrap(), "x");
 }
 
 /// Runs a command as root on the host, without ssh.
 fn exec_as_root(command: &[&str]) -> Result<String, String> {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/lab/lab");
-    let out = Command::new(script)
-        .args(["exec", "etcd1"])
-        .args(command)
-        .output()
-        .unwrap();
+    let out = Command::new(script).args(["exec", "etcd1"]).args(command).output().unwrap();
     match out.status.success() {
         true => Ok(String::from_utf8_lossy(&out.stdout).trim().to_owned()),
         false => Err(String::from_utf8_lossy(&out.stderr).into_owned()),
@@ -509,10 +382,7 @@ async fn f05_a_power_cut_leaves_an_unknown_outcome() {
         matches!(&outcomes[..], [Outcome::Unknown { reason }] if reason.contains("interrupted on the host")),
         "{outcomes:?}"
     );
-    assert_eq!(
-        exec_as_root(&["cat", &format!("{dir}/count")]).unwrap(),
-        "x"
-    );
+    assert_eq!(exec_as_root(&["cat", &format!("{dir}/count")]).unwrap(), "x");
 }
 
 /// A member that listens only on its host's loopback address is reached through SSH.
@@ -533,14 +403,7 @@ async fn reaches_a_member_through_ssh() {
     for _ in 0..2 {
         let probe = lab
             .world
-            .member(
-                &spec,
-                MemberQuery {
-                    hash_at: None,
-                    hash_up_to: None,
-                    timeout_ms: 5000,
-                },
-            )
+            .member(&spec, MemberQuery { hash_at: None, hash_up_to: None, timeout_ms: 5000 })
             .await;
         assert!(
             matches!(&probe, MemberProbe::Serving(status) if status.version == "3.5.16"),
@@ -565,10 +428,7 @@ async fn reaches_a_member_through_ssh() {
     };
     assert_eq!(lab.apply(step(2, vec![save])).await.unwrap(), [done(true)]);
     let facts = lab.world.snapshot(&dest.as_str().into(), None).await;
-    assert!(
-        facts.refused.is_empty() && facts.has_hash && facts.size > 0,
-        "{facts:?}"
-    );
+    assert!(facts.refused.is_empty() && facts.has_hash && facts.size > 0, "{facts:?}");
     let stop = service("rb-etcd", ServiceState::Stopped, None);
     assert_eq!(lab.apply(step(3, vec![stop])).await.unwrap(), [done(true)]);
 }

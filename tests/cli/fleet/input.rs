@@ -12,57 +12,22 @@ fn refuses_options_that_select_nothing_or_contradict_each_other() {
     let (first, second) = (fleet.inventory(0), fleet.inventory(1));
     for (line, code, message) in [
         ("status --fleet inventroy/*", 10, "matches no inventory"),
-        (
-            "status --fleet inventory/* --cluster eu-*,ap-*",
-            10,
-            "`--cluster ap-*` matches no",
-        ),
+        ("status --fleet inventory/* --cluster eu-*,ap-*", 10, "`--cluster ap-*` matches no"),
         ("status -i FIRST --fleet-groups db_*", 10, "groups are etcd"),
-        (
-            "status --fleet FIRST SECOND",
-            64,
-            "put the pattern in quotes",
-        ),
-        (
-            "status -i FIRST --fleet inventory/*",
-            64,
-            "`-i` can't be used",
-        ),
-        (
-            "status --fleet inventory/* -l etcd1",
-            64,
-            "--cluster PATTERN",
-        ),
-        (
-            "status --fleet inventory/",
-            64,
-            "use `--fleet 'inventory/*'`",
-        ),
+        ("status --fleet FIRST SECOND", 64, "put the pattern in quotes"),
+        ("status -i FIRST --fleet inventory/*", 64, "`-i` can't be used"),
+        ("status --fleet inventory/* -l etcd1", 64, "--cluster PATTERN"),
+        ("status --fleet inventory/", 64, "use `--fleet 'inventory/*'`"),
         ("exec p.plan --bake 2h", 64, "part of a fleet's plan"),
         ("status -i FIRST --cluster us-*", 64, "names no fleet"),
         ("exec backup -i FIRST --spread 5m", 64, "names no fleet"),
-        (
-            "exec backup --fleet inventory/* --spread soon",
-            64,
-            "such as `90s`",
-        ),
-        (
-            "exec backup --fleet inventory/* --override x --reason y",
-            64,
-            "for one cluster",
-        ),
-        (
-            "rehearse backup --fleet inventory/*",
-            10,
-            "nothing to rehearse",
-        ),
+        ("exec backup --fleet inventory/* --spread soon", 64, "such as `90s`"),
+        ("exec backup --fleet inventory/* --override x --reason y", 64, "for one cluster"),
+        ("rehearse backup --fleet inventory/*", 10, "nothing to rehearse"),
     ] {
         let line = line.replace("FIRST", &first).replace("SECOND", &second);
         let words: Vec<_> = line.split(' ').collect();
-        fleet
-            .sandbox()
-            .runbook(&words)
-            .assert_stderr(code, &[message]);
+        fleet.sandbox().runbook(&words).assert_stderr(code, &[message]);
     }
 }
 
@@ -89,21 +54,9 @@ fn a_broken_inventory_is_a_row_and_other_files_are_passed_over() {
     let variable = [("RUNBOOK_INVENTORY", "other.inv")];
     let output = sandbox.runbook_with(&variable, &[&["status"][..], &FLEET].concat());
     let place = format!("UNKNOWN; {}:8: ", fleet.inventory(1));
-    assert!(
-        row(&output, &fleet.names[1]).contains(&place),
-        "{}",
-        output.stdout
-    );
-    assert!(
-        row(&output, &fleet.names[0]).contains(" 0/1 "),
-        "{}",
-        output.stdout
-    );
-    assert!(
-        output
-            .stdout
-            .contains("3 clusters: 1 unknown, 2 have no quorum")
-    );
+    assert!(row(&output, &fleet.names[1]).contains(&place), "{}", output.stdout);
+    assert!(row(&output, &fleet.names[0]).contains(" 0/1 "), "{}", output.stdout);
+    assert!(output.stdout.contains("3 clusters: 1 unknown, 2 have no quorum"));
     assert_eq!(output.code, 3);
     assert_eq!(fleet.all(&["status", "--cluster", "us-*"]).code, 4);
 
@@ -118,23 +71,14 @@ fn each_group_can_be_a_cluster() {
     let fleet = LocalFleet::without_etcd(&["eu", "us"], "");
     let text = |at, group| {
         let text = fs::read_to_string(fleet.sandbox().path().join(fleet.inventory(at))).unwrap();
-        text.replace("[etcd", &format!("[{group}"))
-            .replace("etcd1", &format!("{group}1"))
+        text.replace("[etcd", &format!("[{group}")).replace("etcd1", &format!("{group}1"))
     };
     let all = text(0, "etcd_a") + &text(1, "etcd_b") + "[web]\nweb1\n";
     fleet.sandbox().write("hosts.ini", all.as_bytes());
     let words = ["status", "-i", "hosts.ini", "--fleet-groups", "etcd_*"];
     let output = fleet.sandbox().runbook(&words);
-    assert!(
-        output.stdout.contains("2 clusters: 2 have no quorum"),
-        "{}",
-        output.stdout
-    );
-    assert!(
-        output
-            .stdout
-            .contains("`runbook status -i hosts.ini --group etcd_a`")
-    );
+    assert!(output.stdout.contains("2 clusters: 2 have no quorum"), "{}", output.stdout);
+    assert!(output.stdout.contains("`runbook status -i hosts.ini --group etcd_a`"));
 }
 
 #[runbook_test::needs(tools)]
@@ -144,17 +88,12 @@ fn alerts_name_the_inventory_of_their_cluster() {
     assert_eq!(fleet.all(&["monitor", "-o", "out"]).code, 0);
     let rules = fleet.sandbox().path().join("out/etcd.rules.yml");
     let text = fs::read_to_string(&rules).unwrap();
-    let (eu, us) = text
-        .split_once(&format!("name: etcd-{}", fleet.names[1]))
-        .unwrap();
+    let (eu, us) = text.split_once(&format!("name: etcd-{}", fleet.names[1])).unwrap();
     for (part, own, other) in [(eu, 0, 1), (us, 1, 0)] {
         assert!(part.contains(&fleet.inventory(own)) && !part.contains(&fleet.inventory(other)));
     }
-    let checked = isolated("promtool")
-        .env("PATH", PATH)
-        .args(["check", "rules"])
-        .arg(rules)
-        .output();
+    let checked =
+        isolated("promtool").env("PATH", PATH).args(["check", "rules"]).arg(rules).output();
     assert!(checked.unwrap().status.success());
 }
 
@@ -163,26 +102,13 @@ fn alerts_name_the_inventory_of_their_cluster() {
 fn scheduled_backups_are_spread_over_half_of_the_interval() {
     let fleet = LocalFleet::without_etcd(&["eu"], "");
     for (time, command, end) in [
-        (
-            "*:0/10",
-            &["exec", "backup"][..],
-            "\"inventory/*\" --spread=300s\n",
-        ),
+        ("*:0/10", &["exec", "backup"][..], "\"inventory/*\" --spread=300s\n"),
         ("daily", &["exec", "backup"], "--spread=1800s\n"),
-        (
-            "daily",
-            &["exec", "backup", "--spread", "4h"],
-            "\"inventory/*\"\n",
-        ),
+        ("daily", &["exec", "backup", "--spread", "4h"], "\"inventory/*\"\n"),
         ("daily", &["status"], "\"inventory/*\"\n"),
     ] {
         let output = fleet.all(&[&["schedule", "-C", "--on-calendar", time], command].concat());
-        assert!(
-            output.stdout.contains(end),
-            "{}{}",
-            output.stdout,
-            output.stderr
-        );
+        assert!(output.stdout.contains(end), "{}{}", output.stdout, output.stderr);
     }
 }
 
@@ -203,10 +129,7 @@ fn works_within_the_limit_on_open_files() {
     // The first limit can be raised, and the second leaves room for one cluster at a time.
     for limit in ["-S -n 20", "-n 64"] {
         let text = status(limit);
-        assert!(
-            text.contains("6 clusters: 6 have no quorum"),
-            "{limit}: {text}"
-        );
+        assert!(text.contains("6 clusters: 6 have no quorum"), "{limit}: {text}");
     }
     assert!(status("-n 40").contains("may only open 40 files"));
 }

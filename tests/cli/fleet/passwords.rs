@@ -18,16 +18,11 @@ const RUNBOOK: &str = r#"runbook mark {
 fn fleet_with_passwords() -> LocalFleet {
     let fleet = LocalFleet::new(&["east", "west"], "etcd_scheme=http\n");
     for (at, name) in fleet.names.iter().enumerate() {
-        for words in [
-            &format!("user add root:pw-{name}"),
-            "user grant-role root root",
-            "auth enable",
-        ] {
+        for words in
+            [&format!("user add root:pw-{name}"), "user grant-role root root", "auth enable"]
+        {
             let output = pinned_etcd::etcdctl()
-                .arg(format!(
-                    "--endpoints=127.0.0.1:{}",
-                    fleet.members.ports[at].0
-                ))
+                .arg(format!("--endpoints=127.0.0.1:{}", fleet.members.ports[at].0))
                 .args(words.split(' '))
                 .output()
                 .unwrap();
@@ -43,10 +38,7 @@ fn answering(fleet: &LocalFleet, words: &[&str]) -> String {
     let mut terminal = fleet.sandbox().on_terminal(&[], words);
     for _ in &fleet.names {
         let before = terminal.wait_for("password of");
-        assert!(
-            !before.contains("waiting"),
-            "the view draws over the question: {before}"
-        );
+        assert!(!before.contains("waiting"), "the view draws over the question: {before}");
         let question = "password of".to_owned() + &terminal.wait_for(": ");
         assert!(question.starts_with(PROMPT), "{question}");
         let cluster = &question[PROMPT.len()..];
@@ -69,14 +61,7 @@ fn asks_once_for_each_cluster() {
     answering(&fleet, &[&plan[..], &FLEET].concat());
     answering(&fleet, &["exec", "mark.plan", "--yes"]);
     for member in ["e1", "e2"] {
-        assert!(
-            fleet
-                .sandbox()
-                .path()
-                .join(member)
-                .join("data.marked")
-                .is_dir()
-        );
+        assert!(fleet.sandbox().path().join(member).join("data.marked").is_dir());
     }
 
     // One password for all is the operator's choice.

@@ -11,18 +11,12 @@ use crate::environment::isolated;
 #[test]
 fn looks_at_a_fleet_and_backs_it_up() {
     let fleet = LocalFleet::new(&["ap", "eu", "us"], "");
-    let [ap, eu, us] = &fleet.names[..] else {
-        panic!()
-    };
+    let [ap, eu, us] = &fleet.names[..] else { panic!() };
     fleet.kill(2);
 
     let output = fleet.all(&["exec", "backup", "--spread", "1s"]);
     output.assert_stderr(3, &[&format!("{us}:"), "any-serving"]);
-    assert!(
-        output.stdout.lines().nth(1).unwrap().starts_with(us),
-        "{}",
-        output.stdout
-    );
+    assert!(output.stdout.lines().nth(1).unwrap().starts_with(us), "{}", output.stdout);
     assert!(row(&output, eu).contains(&format!("inventory/backups/{eu}")));
     assert!(output.stdout.ends_with("3 clusters: 2 ok, 1 failed\n"));
     let output = fleet.all(&["exec", "backup", "-e", "to=all.db", "--cluster", "ap*,eu*"]);
@@ -32,25 +26,15 @@ fn looks_at_a_fleet_and_backs_it_up() {
 
     let output = fleet.all(&["status"]);
     assert_eq!(output.code, 3);
-    assert!(
-        output.stdout.lines().nth(1).unwrap().starts_with(us),
-        "{}",
-        output.stdout
-    );
-    assert!(
-        row(&output, us).contains("NO QUORUM; etcd1: "),
-        "{}",
-        output.stdout
-    );
+    assert!(output.stdout.lines().nth(1).unwrap().starts_with(us), "{}", output.stdout);
+    assert!(row(&output, us).contains("NO QUORUM; etcd1: "), "{}", output.stdout);
     assert!(row(&output, ap).contains(" 1/1 3."), "{}", output.stdout);
     assert!(row(&output, ap).contains(" second"), "{}", output.stdout);
 
     let json: Json = serde_json::from_str(&fleet.all(&["status", "-w", "json"]).stdout).unwrap();
     let worst = &json["clusters"][0];
     assert_eq!([&worst["name"], &worst["state"]], [us, "no-quorum"]);
-    let advice = worst["status"]["advice"]["run"]["exec_command"]
-        .as_str()
-        .unwrap();
+    let advice = worst["status"]["advice"]["run"]["exec_command"].as_str().unwrap();
     assert!(advice.contains(&fleet.inventory(2)), "{advice}");
 
     let metrics = fleet.all(&["status", "-w", "prometheus"]).stdout;
@@ -77,32 +61,14 @@ fn looks_at_a_fleet_and_backs_it_up() {
 
 /// All clusters have a backup, except for the last.
 fn check_backups(fleet: &LocalFleet) {
-    let [ap, eu, us] = &fleet.names[..] else {
-        panic!()
-    };
+    let [ap, eu, us] = &fleet.names[..] else { panic!() };
     let output = fleet.all(&["backups"]);
-    assert!(
-        row(&output, ap).starts_with(&format!("{ap} ok 1 ")),
-        "{}",
-        output.stdout
-    );
-    assert!(
-        row(&output, us).ends_with("there is no backup"),
-        "{}",
-        output.stdout
-    );
+    assert!(row(&output, ap).starts_with(&format!("{ap} ok 1 ")), "{}", output.stdout);
+    assert!(row(&output, us).ends_with("there is no backup"), "{}", output.stdout);
     let output = fleet.all(&["backups", "verify"]);
-    assert!(
-        output.code == 10 && row(&output, eu).ends_with(": valid"),
-        "{}",
-        output.stdout
-    );
+    assert!(output.code == 10 && row(&output, eu).ends_with(": valid"), "{}", output.stdout);
     let output = fleet.all(&["rehearse", "restore", "--cluster", "eu-*"]);
-    assert!(
-        row(&output, eu).contains("ok the rehearsed steps"),
-        "{}",
-        output.stderr
-    );
+    assert!(row(&output, eu).contains("ok the rehearsed steps"), "{}", output.stderr);
     let json: Json =
         serde_json::from_str(&fleet.all(&["backups", "--format", "json"]).stdout).unwrap();
     let proof = |at: usize| &json["clusters"][at]["listing"]["backups"][0]["proven_restore"];

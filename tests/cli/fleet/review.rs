@@ -26,9 +26,7 @@ fn prepared(names: &[&str]) -> LocalFleet {
 #[test]
 fn shows_the_same_changes_once_and_exceptions_first() {
     let fleet = prepared(&["a", "b", "c", "d", "e"]);
-    let [a, b, c, d, e] = &fleet.names[..] else {
-        panic!()
-    };
+    let [a, b, c, d, e] = &fleet.names[..] else { panic!() };
     fleet.sandbox().write(&format!("{a}.conf"), b"level=info\n");
     fleet.append(3, "level=<b>debug\n");
     fleet.append(4, "etcd_stage=1\netcd_failure_domain=eu\n");
@@ -43,19 +41,11 @@ fn shows_the_same_changes_once_and_exceptions_first() {
     ];
     let mut rest = text.as_str();
     for part in in_order {
-        rest = rest
-            .split_once(&part)
-            .unwrap_or_else(|| panic!("no `{part}`: {text}"))
-            .1;
+        rest = rest.split_once(&part).unwrap_or_else(|| panic!("no `{part}`: {text}")).1;
     }
     assert_eq!(text.matches("1. Write").count(), 2, "{text}");
-    let page = fleet
-        .all(&["plan", "own.etcdrb", "--format", "html"])
-        .stdout;
-    assert!(
-        page.contains("level=&lt;b&gt;debug") && !page.contains("<b>debug"),
-        "{page}"
-    );
+    let page = fleet.all(&["plan", "own.etcdrb", "--format", "html"]).stdout;
+    assert!(page.contains("level=&lt;b&gt;debug") && !page.contains("<b>debug"), "{page}");
 }
 
 #[test]
@@ -67,17 +57,10 @@ fn a_saved_plan_has_the_same_review_and_cannot_be_edited() {
     let shown = sandbox.runbook(&["show", "p.plan", "--format", "markdown"]);
     assert_eq!(planned.stdout, shown.stdout);
     let words = ["plan", "diff", "p.plan", "p.plan"];
-    sandbox
-        .runbook(&words)
-        .assert_stderr(10, &["the plan of a fleet"]);
+    sandbox.runbook(&words).assert_stderr(10, &["the plan of a fleet"]);
     let text = fs::read_to_string(sandbox.path().join("p.plan")).unwrap();
-    sandbox.write(
-        "p.plan",
-        text.replace("level=info", "level=none").as_bytes(),
-    );
-    sandbox
-        .runbook(&["exec", "p.plan"])
-        .assert_stderr(8, &["edited"]);
+    sandbox.write("p.plan", text.replace("level=info", "level=none").as_bytes());
+    sandbox.runbook(&["exec", "p.plan"]).assert_stderr(8, &["edited"]);
 }
 
 #[test]
@@ -89,26 +72,16 @@ fn refuses_what_needs_a_decision_for_each_cluster() {
         ("exec restore --yes", 64, "has an outage"),
         ("plan replace -e member=etcd1", 64, "`member` names a host"),
         ("plan replace -e @member.yml", 64, "`member` names a host"),
-        (
-            "plan maintain --override x --reason y",
-            64,
-            "for one cluster",
-        ),
+        ("plan maintain --override x --reason y", 64, "for one cluster"),
         ("plan backup -o p.plan", 64, "need no waves"),
-        (
-            "plan own.etcdrb --waves 1,half",
-            64,
-            "`half` isn't the size",
-        ),
+        ("plan own.etcdrb --waves 1,half", 64, "`half` isn't the size"),
         ("plan own.etcdrb --bake 2", 64, "such as `90s`"),
         ("plan own.etcdrb --bake 7d -o p.plan", 64, "would expire"),
         ("plan own.etcdrb --skip a-*", 64, "--reason"),
         ("exec own.etcdrb --wave 2", 64, "saved plan of a fleet"),
         ("plan upgrade", 10, "version"),
     ] {
-        fleet
-            .all(&Vec::from_iter(line.split(' ')))
-            .assert_stderr(code, &[message]);
+        fleet.all(&Vec::from_iter(line.split(' '))).assert_stderr(code, &[message]);
     }
     fleet.append(1, "etcd_stage=prod\n");
     let output = fleet.all(&["plan", "own.etcdrb", "-o", "p.plan"]);

@@ -24,9 +24,7 @@ impl Drop for Member {
 #[test]
 fn sites_with_the_same_cluster_id_are_both_backed_up() {
     let fleet = LocalFleet::prepare(&["eu", "us"], "etcd_scheme=http\n");
-    let (ports, url) = (&fleet.members.ports, |port| {
-        format!("http://127.0.0.1:{port}")
-    });
+    let (ports, url) = (&fleet.members.ports, |port| format!("http://127.0.0.1:{port}"));
     let start = |at: usize| {
         let (client, peer, advertised) = (url(ports[at].0), url(ports[at].1), url(ports[0].1));
         let flags = format!(
@@ -35,12 +33,7 @@ fn sites_with_the_same_cluster_id_are_both_backed_up() {
         );
         let mut etcd = isolated(pinned_etcd::bin_dir().join("etcd"));
         etcd.env("PATH", PATH).current_dir(fleet.sandbox().path());
-        let member = Member(
-            etcd.args(flags.split(' '))
-                .stderr(Stdio::null())
-                .spawn()
-                .unwrap(),
-        );
+        let member = Member(etcd.args(flags.split(' ')).stderr(Stdio::null()).spawn().unwrap());
         let put = format!(
             "--endpoints {client} --dial-timeout 60s --command-timeout 60s -w json put k v"
         );
@@ -82,10 +75,7 @@ const CI_JOBS: [(&str, &str); 4] = [
     ("fleet-github.yml", "/jobs/wave-3/steps/2/run"),
     ("fleet-gitlab.yml", "/.wave/script/0"),
 ];
-const POD: (&str, &str) = (
-    "fleet-job.yaml",
-    "/spec/template/spec/containers/0/command/2",
-);
+const POD: (&str, &str) = ("fleet-job.yaml", "/spec/template/spec/containers/0/command/2");
 
 #[runbook_test::needs(server)]
 #[test]
@@ -95,14 +85,7 @@ fn the_examples_fail_if_no_worker_has_the_canary() {
     symlink(env!("CARGO_BIN_EXE_runbook"), dir.join("runbook")).unwrap();
     fleet.sandbox().write("mark.etcdrb", MARK.as_bytes());
     let plan = |more: &[&str]| {
-        let words = [
-            "plan",
-            "mark.etcdrb",
-            "-o",
-            "upgrade.plan",
-            "--format",
-            "json",
-        ];
+        let words = ["plan", "mark.etcdrb", "-o", "upgrade.plan", "--format", "json"];
         let output = fleet.all(&[&words[..], more].concat());
         output.assert_stderr(0, &[]);
         let plan: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
@@ -128,24 +111,16 @@ fn the_examples_fail_if_no_worker_has_the_canary() {
 #[test]
 fn the_examples_try_again_only_after_exit_code_11() {
     let sandbox = Sandbox::new();
-    for (name, script) in [
-        ("sleep", ""),
-        (
-            "runbook",
-            "read -r code <codes; sed -i 1d codes; exit $code",
-        ),
-    ] {
+    for (name, script) in
+        [("sleep", ""), ("runbook", "read -r code <codes; sed -i 1d codes; exit $code")]
+    {
         sandbox.write(name, format!("#!/bin/sh\n{script}\n").as_bytes());
         fs::set_permissions(sandbox.path().join(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
     for job in CI_JOBS {
         for (codes, expected) in [("11\n11\n0\n2\n", 0), ("11\n3\n0\n", 3)] {
             sandbox.write("codes", codes.as_bytes());
-            assert_eq!(
-                worker(&sandbox, job, "").status.code(),
-                Some(expected),
-                "{job:?}"
-            );
+            assert_eq!(worker(&sandbox, job, "").status.code(), Some(expected), "{job:?}");
         }
     }
 }

@@ -52,10 +52,7 @@ impl LocalFleet {
     }
 
     fn set_flag(&self, at: usize, ending: &str, is_set: bool) {
-        let path = self
-            .sandbox()
-            .path()
-            .join(format!("{}.{ending}", self.names[at]));
+        let path = self.sandbox().path().join(format!("{}.{ending}", self.names[at]));
         match is_set {
             true => fs::write(path, "").unwrap(),
             false => fs::remove_file(path).unwrap(),
@@ -67,18 +64,13 @@ impl LocalFleet {
 #[test]
 fn continues_from_any_machine() {
     let fleet = LocalFleet::planned(&["a", "b", "c"], &["--waves", "1,rest"]);
-    let [a, b, c] = &fleet.names[..] else {
-        panic!()
-    };
+    let [a, b, c] = &fleet.names[..] else { panic!() };
     let output = fleet.exec_on("ann", &["--wave", "2"]);
     output.assert_stderr(11, &["wave 1 isn't finished"]);
 
     fleet.set_flag(1, "fails", true);
     let output = fleet.exec_on("ann", &[]);
-    output.assert_stderr(
-        2,
-        &[&format!("stopped by {b}"), &format!("--skip {b} --reason")],
-    );
+    output.assert_stderr(2, &[&format!("stopped by {b}"), &format!("--skip {b} --reason")]);
     assert_eq!(fleet.marks(), "a");
     let shown = fleet.succeeds(&["show", "p.plan"]);
     assert_eq!(row(&shown, a), format!("{a} 1 done"));
@@ -87,11 +79,7 @@ fn continues_from_any_machine() {
 
     fleet.set_flag(1, "fails", false);
     let output = fleet.exec_on("bob", &[]);
-    assert!(
-        output.stdout.ends_with("3 clusters: 3 done\n"),
-        "{}",
-        output.stderr
-    );
+    assert!(output.stdout.ends_with("3 clusters: 3 done\n"), "{}", output.stderr);
     assert_eq!(fleet.exec_on("ann", &[]).code, 0);
     assert_eq!(fleet.marks(), "abc");
 }
@@ -115,30 +103,16 @@ fn a_wave_must_stay_healthy_while_it_bakes() {
     let fleet = LocalFleet::planned(&["a", "b"], &["--bake", "1h"]);
     let output = fleet.exec_on("ci", &["--no-wait"]);
     output.assert_stderr(11, &["wave 1 isn't finished"]);
-    assert!(
-        row(&output, &fleet.names[0]).contains("baking"),
-        "{}",
-        output.stdout
-    );
+    assert!(row(&output, &fleet.names[0]).contains("baking"), "{}", output.stdout);
 
     fleet.kill(0);
     let output = fleet.exec_on("ci", &[]);
-    assert!(
-        row(&output, &fleet.names[0]).contains("unhealthy"),
-        "{}",
-        output.stdout
-    );
+    assert!(row(&output, &fleet.names[0]).contains("unhealthy"), "{}", output.stdout);
     assert_eq!(output.code, 2);
 
     fleet.succeeds(&["exec", "start", "-i", &fleet.inventory(0)]);
     let output = fleet.exec_on("ci", &["--no-wait"]);
-    assert!(
-        output
-            .stdout
-            .contains("since the member on etcd1 restarted"),
-        "{}",
-        output.stdout
-    );
+    assert!(output.stdout.contains("since the member on etcd1 restarted"), "{}", output.stdout);
     assert_eq!((output.code, fleet.marks().as_str()), (11, "a"));
 }
 
@@ -146,10 +120,8 @@ fn a_wave_must_stay_healthy_while_it_bakes() {
 #[test]
 fn the_next_cluster_replaces_a_skipped_canary() {
     let check = "echo \"$RUNBOOK_CLUSTER is slow\"; test -e \"$RUNBOOK_INVENTORY\" && test -e good";
-    let fleet = LocalFleet::planned(
-        &["a", "b", "c"],
-        &["--waves", "1,rest", "--bake-check", check],
-    );
+    let fleet =
+        LocalFleet::planned(&["a", "b", "c"], &["--waves", "1,rest", "--bake-check", check]);
     let skip = ["--skip", "a-*", "--reason", "frozen"];
     let output = fleet.exec_on("ci", &skip);
     output.assert_stderr(2, &["frozen", &format!("{} is slow", fleet.names[1])]);
@@ -175,15 +147,11 @@ fn refuses_what_was_not_reviewed() {
     assert_eq!(fleet.exec_on("ci", &["-C"]).code, 0);
     fleet.kill(1);
     assert_eq!(fleet.exec_on("ci", &["-C"]).code, 8);
-    fleet
-        .exec_on("ci", &[])
-        .assert_stderr(8, &["stale", "--fleet PATTERN"]);
+    fleet.exec_on("ci", &[]).assert_stderr(8, &["stale", "--fleet PATTERN"]);
     assert_eq!(fleet.marks(), "a");
 
     let plan = ["plan", "mark.etcdrb", "-o", "new.plan", "--format", "json"];
-    fleet
-        .all(&plan)
-        .assert_stderr(3, &[&format!("--skip {}", fleet.names[1])]);
+    fleet.all(&plan).assert_stderr(3, &[&format!("--skip {}", fleet.names[1])]);
     assert!(!fleet.sandbox().path().join("new.plan").exists());
     let output = fleet.all(&[&plan[..], &["--skip", "b-*", "--reason", "down"]].concat());
     let json: Json = serde_json::from_str(&output.stdout).unwrap();
@@ -193,9 +161,7 @@ fn refuses_what_was_not_reviewed() {
 
     let unsaved = ["exec", "mark.etcdrb", "-e", "dir=.", "--cluster", "a-*"];
     fleet.all(&unsaved).assert_stderr(64, &["--yes"]);
-    fleet
-        .all(&[&unsaved[..], &["--yes"]].concat())
-        .assert_stderr(0, &[]);
+    fleet.all(&[&unsaved[..], &["--yes"]].concat()).assert_stderr(0, &[]);
     assert_eq!(fleet.marks(), "aa");
 }
 
@@ -204,9 +170,7 @@ fn refuses_what_was_not_reviewed() {
 fn shows_waves_live_and_stops_at_ctrl_c() {
     let fleet = LocalFleet::planned(&["a", "b"], &[]);
     fleet.set_flag(0, "hangs", true);
-    let mut terminal = fleet
-        .sandbox()
-        .on_terminal(&[("TERM", "xterm")], &["exec", "p.plan"]);
+    let mut terminal = fleet.sandbox().on_terminal(&[("TERM", "xterm")], &["exec", "p.plan"]);
     terminal.wait_for("Run mark on 2 clusters, without further questions? (y/N) ");
     terminal.type_line("y");
     terminal.wait_for("running  step 1/1 Mark");
@@ -224,14 +188,8 @@ fn shows_waves_live_and_stops_at_ctrl_c() {
 fn takes_over_from_a_process_that_was_killed() {
     let fleet = LocalFleet::planned(&["a", "b"], &[]);
     fleet.set_flag(1, "hangs", true);
-    let mut command = fleet
-        .sandbox()
-        .command(".", &[], &["exec", "p.plan", "--yes"]);
-    let mut ann = command
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
+    let mut command = fleet.sandbox().command(".", &[], &["exec", "p.plan", "--yes"]);
+    let mut ann = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     while fleet.marks() != "ab" {
         assert_eq!(ann.try_wait().unwrap(), None);
         std::thread::sleep(std::time::Duration::from_millis(50));
@@ -239,9 +197,7 @@ fn takes_over_from_a_process_that_was_killed() {
     ann.kill().unwrap();
     ann.wait().unwrap();
     fleet.set_flag(1, "hangs", false);
-    fleet
-        .exec_on("bob", &[])
-        .assert_stderr(0, &["continuing its run"]);
+    fleet.exec_on("bob", &[]).assert_stderr(0, &["continuing its run"]);
     assert_eq!(fleet.marks(), "ab");
 }
 
@@ -254,9 +210,7 @@ fn stops_while_the_canary_lacks_its_change() {
     let path = |n: usize| fleet.sandbox().path().join(format!("e{n}/etcd.conf"));
     let settings = |n| fs::read_to_string(path(n)).unwrap();
     let before = settings(1);
-    fleet
-        .all(&["plan", "set-quota", "-o", "p.plan"])
-        .assert_stderr(0, &[]);
+    fleet.all(&["plan", "set-quota", "-o", "p.plan"]).assert_stderr(0, &[]);
     fleet.exec_on("ci", &["--wave", "1"]).assert_stderr(0, &[]);
     let changed = settings(1);
 
@@ -356,9 +310,7 @@ fn shows_each_file_that_was_put_back() {
     for name in ["set", "cleaned", "removed"] {
         sandbox.write(name, b"old\n");
     }
-    fleet
-        .all(&["plan", "files.etcdrb", "-o", "p.plan"])
-        .assert_stderr(0, &[]);
+    fleet.all(&["plan", "files.etcdrb", "-o", "p.plan"]).assert_stderr(0, &[]);
     fleet.exec_on("ci", &[]).assert_stderr(0, &[]);
     for name in ["set", "cleaned", "sent", "removed"] {
         let changed = fs::read(sandbox.path().join(name)).unwrap_or_default();

@@ -40,27 +40,15 @@ fn a_profile_logs_in_or_is_refused_by_name() {
     let cases = [
         ("role", bin, ""),
         ("process", bin, ""),
-        (
-            "sso",
-            bin,
-            "`sso_session`, but `aws` failed: Token has expired",
-        ),
+        ("sso", bin, "`sso_session`, but `aws` failed: Token has expired"),
         ("broken", bin, "didn't print credentials as JSON"),
-        (
-            "role",
-            "/nonexistent",
-            "the program `aws`, which isn't installed",
-        ),
+        ("role", "/nonexistent", "the program `aws`, which isn't installed"),
         ("rolle", bin, "no profile `rolle`"),
     ];
     for (profile, path, error) in cases {
         let listed = list(
             &sandbox,
-            &[
-                ("AWS_PROFILE", profile),
-                ("PATH", path),
-                ("AWS_ENDPOINT_URL", &endpoint),
-            ],
+            &[("AWS_PROFILE", profile), ("PATH", path), ("AWS_ENDPOINT_URL", &endpoint)],
         );
         listed.assert_stderr(if error.is_empty() { 0 } else { 10 }, &[error]);
         assert!(!listed.stderr.contains(SECRET_KEY), "{profile}");
@@ -76,10 +64,7 @@ fn requests_go_through_the_proxy() {
         list(&sandbox, &[(variable, &proxy.url)]).assert_stderr(0, &[]);
         assert!(!proxy.requests().is_empty(), "{variable}");
     }
-    let direct = [
-        ("HTTP_PROXY", proxy.url.as_str()),
-        ("NO_PROXY", "127.0.0.1"),
-    ];
+    let direct = [("HTTP_PROXY", proxy.url.as_str()), ("NO_PROXY", "127.0.0.1")];
     list(&sandbox, &direct).assert_stderr(0, &[]);
     assert!(proxy.requests().is_empty());
 }

@@ -51,11 +51,7 @@ impl Request {
 
     /// Whether the object exists afterwards.
     pub fn creates(&self) -> bool {
-        let method = if self.query.contains("uploadId") {
-            "POST"
-        } else {
-            "PUT"
-        };
+        let method = if self.query.contains("uploadId") { "POST" } else { "PUT" };
         self.method == method
     }
 }
@@ -119,10 +115,8 @@ fn serve(
         query: query.to_owned(),
         headers: headers.join("\n").to_lowercase(),
     };
-    let mut lengths = request
-        .headers
-        .lines()
-        .filter_map(|line| line.strip_prefix("content-length: "));
+    let mut lengths =
+        request.headers.lines().filter_map(|line| line.strip_prefix("content-length: "));
     let mut body = vec![0; lengths.next().map_or(0, |length| length.parse().unwrap())];
     reader.read_exact(&mut body)?;
     let rule = {
@@ -133,10 +127,7 @@ fn serve(
     let answer = match rule {
         Rule::OlderNames(count) if request.is_listing() => Some((200, page(count, query, buckets))),
         _ => apply(&rule, &request, &buckets.join(key)).map(|(status, code)| {
-            (
-                status,
-                format!("<Error><Code>{code}</Code><Message>refused</Message></Error>"),
-            )
+            (status, format!("<Error><Code>{code}</Code><Message>refused</Message></Error>"))
         }),
     };
     if let Some((status, text)) = answer {
@@ -154,9 +145,7 @@ fn serve(
 }
 
 fn page(count: usize, query: &str, buckets: &Path) -> String {
-    let token = query
-        .split('&')
-        .find_map(|part| part.strip_prefix("continuation-token="));
+    let token = query.split('&').find_map(|part| part.strip_prefix("continuation-token="));
     let start = token.map_or(0, |token| token.parse().unwrap());
     let (names, next): (Vec<_>, _) = if start < count {
         let time = |hours| Timestamp::from_second(i64::try_from(hours).unwrap() * 3600).unwrap();
@@ -169,11 +158,7 @@ fn page(count: usize, query: &str, buckets: &Path) -> String {
     } else {
         let real = fs::read_dir(buckets.join("lab/etcd/prod")).unwrap();
         let dirs = real.flatten().filter(|entry| entry.path().is_dir());
-        (
-            dirs.map(|dir| dir.file_name().into_string().unwrap())
-                .collect(),
-            String::new(),
-        )
+        (dirs.map(|dir| dir.file_name().into_string().unwrap()).collect(), String::new())
     };
     let prefix =
         |name| format!("<CommonPrefixes><Prefix>etcd/prod/{name}/</Prefix></CommonPrefixes>");

@@ -26,9 +26,7 @@ fn reports_changes_on_hosts() {
 #[test]
 fn shows_edited_sources_as_a_diff() {
     let fixture = PlanFixture::new().saved();
-    let text = RUNBOOK
-        .replace("NAME", &fixture.name)
-        .replace("\"one\"", "\"two\"");
+    let text = RUNBOOK.replace("NAME", &fixture.name).replace("\"one\"", "\"two\"");
     fixture.sandbox.write("own.etcdrb", text.as_bytes());
     fixture.assert_stale(&[
         "the control node",
@@ -38,15 +36,11 @@ fn shows_edited_sources_as_a_diff() {
     ]);
 
     let fixture = PlanFixture::new().saved();
-    fixture
-        .sandbox
-        .write("own.etcdrb", b"this does not even check");
+    fixture.sandbox.write("own.etcdrb", b"this does not even check");
     fixture.assert_stale(&["runbook", "own.etcdrb: sha256"]);
 
     let fixture = PlanFixture::new().saved();
-    fixture
-        .sandbox
-        .write("templates/note.j2", b"two {{ note }}\n");
+    fixture.sandbox.write("templates/note.j2", b"two {{ note }}\n");
     fixture.assert_stale(&["template", "note.j2: sha256"]);
 }
 
@@ -70,24 +64,18 @@ fn reports_changes_on_this_machine_before_contacting_hosts() {
     ]);
 
     let fixture = PlanFixture::new().saved();
-    fixture
-        .sandbox
-        .write("web.inv", HOSTS.replace("h2\n", "").as_bytes());
+    fixture.sandbox.write("web.inv", HOSTS.replace("h2\n", "").as_bytes());
     fixture.assert_stale(&["inventory", "h2", "host: part of it -> (none)"]);
 
     let fixture = PlanFixture::new().saved();
-    fixture
-        .sandbox
-        .write("web.inv", HOSTS.replace("[web", "[other").as_bytes());
+    fixture.sandbox.write("web.inv", HOSTS.replace("[web", "[other").as_bytes());
     fixture.assert_stale(&["the plan is stale", "can't be made", "web"]);
 }
 
 #[test]
 fn accepts_an_equivalent_inventory() {
     let fixture = PlanFixture::new().saved();
-    fixture
-        .sandbox
-        .write("other.inv", format!("# another file\n{HOSTS}").as_bytes());
+    fixture.sandbox.write("other.inv", format!("# another file\n{HOSTS}").as_bytes());
     assert_eq!(fixture.exec(&["-i", "other.inv", "-C"]).code, 0);
     let output = fixture.exec(&["-i", "local.inv", "-C"]);
     output.assert_stderr(8, &["the plan is stale"]);
@@ -96,13 +84,9 @@ fn accepts_an_equivalent_inventory() {
 #[test]
 fn reports_changed_inventory_variables_by_name() {
     let fixture = PlanFixture::new();
-    fixture
-        .sandbox
-        .write("web.inv", format!("{HOSTS}note=two\n").as_bytes());
+    fixture.sandbox.write("web.inv", format!("{HOSTS}note=two\n").as_bytes());
     let fixture = fixture.saved();
-    fixture
-        .sandbox
-        .write("web.inv", format!("{HOSTS}note=three\n").as_bytes());
+    fixture.sandbox.write("web.inv", format!("{HOSTS}note=three\n").as_bytes());
     fixture.assert_stale(&["parameter note: value two -> three", "h1.txt: content"]);
 }
 
@@ -146,14 +130,7 @@ fn reports_changes_of_members() {
 fn reports_a_changed_snapshot() {
     let sandbox = Sandbox::new();
     let whole = sandbox.write_snapshot("good.db");
-    let words = [
-        "plan",
-        "restore",
-        "-i",
-        "local.inv",
-        "-e",
-        "snapshot=good.db",
-    ];
+    let words = ["plan", "restore", "-i", "local.inv", "-e", "snapshot=good.db"];
     let output = sandbox.runbook(&[&words[..], &["-o", "a.plan"]].concat());
     assert!(sandbox.path().join("a.plan").exists(), "{}", output.stderr);
     sandbox.write("good.db", &whole[..whole.len() - 4096]);

@@ -67,16 +67,7 @@ impl PlanFixture {
     }
 
     fn save(&self, file: &str, more: &[&str]) -> CommandOutput {
-        let words = [
-            "plan",
-            "own.etcdrb",
-            "-i",
-            "web.inv",
-            "-e",
-            "dir=.",
-            "-o",
-            file,
-        ];
+        let words = ["plan", "own.etcdrb", "-i", "web.inv", "-e", "dir=.", "-o", file];
         self.sandbox.runbook(&[&words, more].concat())
     }
 
@@ -123,21 +114,13 @@ fn runs_a_saved_plan_once() {
     let digest = fixture.digest();
     let command = format!("runbook exec a.plan --digest {digest}");
     assert!(output.stderr.contains(&command), "{}", output.stderr);
-    assert!(
-        output.stdout.contains("h2.txt"),
-        "the plan is shown: {}",
-        output.stdout
-    );
+    assert!(output.stdout.contains("h2.txt"), "the plan is shown: {}", output.stdout);
     let meta = fs::metadata(fixture.sandbox.path().join("a.plan")).unwrap();
     assert_eq!(meta.permissions().mode() & 0o777, 0o600);
 
     // A dry run doesn't use it up.
     let dry_run = fixture.exec(&["-C"]);
-    assert!(
-        dry_run.code == 0 && dry_run.stdout.contains("h2.txt"),
-        "{}",
-        dry_run.stderr
-    );
+    assert!(dry_run.code == 0 && dry_run.stdout.contains("h2.txt"), "{}", dry_run.stderr);
     let done = fixture.exec(&["--digest", &digest]);
     assert_eq!(done.code, 0, "{}{}", done.stdout, done.stderr);
     let note = fs::read_to_string(fixture.sandbox.path().join("h2.txt")).unwrap();
@@ -147,12 +130,7 @@ fn runs_a_saved_plan_once() {
     let shown = fixture.sandbox.runbook(&["show", "last"]);
     assert!(shown.stdout.contains(&digest), "{}", shown.stdout);
     assert!(shown.stdout.contains(&run), "{}", shown.stdout);
-    fixture.assert_stale(&[
-        "already used",
-        &run,
-        "runbook show",
-        "a plan can run only once",
-    ]);
+    fixture.assert_stale(&["already used", &run, "runbook show", "a plan can run only once"]);
 }
 
 /// Whoever approves the page in a ticket also approves the file.
@@ -202,39 +180,22 @@ fn runs_from_any_directory() {
 fn refuses_a_plan_that_was_not_approved() {
     let fixture = PlanFixture::new().saved();
     let wrong = "0".repeat(64);
-    fixture
-        .exec(&["--digest", &wrong])
-        .assert_stderr(8, &[&wrong, &fixture.digest()]);
+    fixture.exec(&["--digest", &wrong]).assert_stderr(8, &[&wrong, &fixture.digest()]);
     let text = fixture.plan_text();
-    fixture.sandbox.write(
-        "a.plan",
-        text.replace("0640", "0666")
-            .replace("416", "438")
-            .as_bytes(),
-    );
-    fixture
-        .exec(&[])
-        .assert_stderr(8, &["edited or damaged", "have it approved"]);
+    fixture.sandbox.write("a.plan", text.replace("0640", "0666").replace("416", "438").as_bytes());
+    fixture.exec(&[]).assert_stderr(8, &["edited or damaged", "have it approved"]);
     // Formatting doesn't matter.
     let json: serde_json::Value = serde_json::from_str(&text).unwrap();
     fixture.sandbox.write("a.plan", json.to_string().as_bytes());
     assert_eq!(fixture.exec(&["-C"]).code, 0);
     // Truncated files and other JSON aren't plans.
-    fixture
-        .sandbox
-        .write("a.plan", &text.as_bytes()[..text.len() / 2]);
-    fixture
-        .exec(&[])
-        .assert_stderr(10, &["it isn't a plan file"]);
+    fixture.sandbox.write("a.plan", &text.as_bytes()[..text.len() / 2]);
+    fixture.exec(&[]).assert_stderr(10, &["it isn't a plan file"]);
     fixture.sandbox.write("a.plan", b"{}");
-    fixture
-        .exec(&[])
-        .assert_stderr(10, &["it isn't a plan file"]);
+    fixture.exec(&[]).assert_stderr(10, &["it isn't a plan file"]);
     let mut newer: serde_json::Value = serde_json::from_str(&text).unwrap();
     newer["version"] = 99.into();
-    fixture
-        .sandbox
-        .write("a.plan", newer.to_string().as_bytes());
+    fixture.sandbox.write("a.plan", newer.to_string().as_bytes());
     fixture.exec(&[]).assert_stderr(10, &["format is 99"]);
 }
 
@@ -258,9 +219,7 @@ fn refuses_expired_plans() {
     fixture.edit_plan(|saved| saved.expires_s = saved.made_s);
     fixture.assert_stale(&["expired at", "make a new one"]);
     let fixture = PlanFixture::new();
-    fixture
-        .save("a.plan", &["--valid-for", "soon"])
-        .assert_stderr(64, &["--valid-for soon"]);
+    fixture.save("a.plan", &["--valid-for", "soon"]).assert_stderr(64, &["--valid-for soon"]);
     assert_eq!(fixture.save("a.plan", &["--valid-for", "2d"]).code, 0);
     let saved = read_plan_file(&fixture.plan_text()).unwrap().saved;
     assert_eq!(saved.expires_s - saved.made_s, 2 * 86_400);
@@ -271,19 +230,11 @@ fn overwrites_only_plan_files() {
     let fixture = PlanFixture::new();
     for name in ["own.etcdrb", "templates", "nowhere/a.plan"] {
         let before = fs::read(fixture.sandbox.path().join(name)).unwrap_or_default();
-        fixture
-            .save(name, &[])
-            .assert_stderr(10, &["cannot write", name]);
+        fixture.save(name, &[]).assert_stderr(10, &["cannot write", name]);
         let after = fs::read(fixture.sandbox.path().join(name)).unwrap_or_default();
         assert_eq!(after, before);
     }
-    assert!(
-        !fixture
-            .sandbox
-            .tree()
-            .keys()
-            .any(|path| path.ends_with(".part"))
-    );
+    assert!(!fixture.sandbox.tree().keys().any(|path| path.ends_with(".part")));
 }
 
 #[test]
@@ -295,21 +246,13 @@ fn never_stores_secrets() {
         .replace("\n  step", "\n  target nobody = group(ungrouped) expect any\n  step")
         .replace("  }\n}\n", "  }\n  step \"Lock\" on nobody {\n    template \"lock.j2\" to \"/srv/lock\" mode 0600\n  }\n}\n");
     let fixture = PlanFixture::with_runbook(&text);
-    fixture
-        .sandbox
-        .write("templates/lock.j2", b"{{ password }}\n");
+    fixture.sandbox.write("templates/lock.j2", b"{{ password }}\n");
     let secret = format!("password={CANARY}");
     let output = fixture.save("a.plan", &["-e", &secret]);
     assert_eq!(output.code, 0, "{}", output.stderr);
-    assert!(
-        output.stderr.contains("-e password=SECRET"),
-        "{}",
-        output.stderr
-    );
+    assert!(output.stderr.contains("-e password=SECRET"), "{}", output.stderr);
     assert!(!fixture.plan_text().contains(CANARY));
-    fixture
-        .exec(&[])
-        .assert_stderr(10, &["needs the secret `password`", "-e password=SECRET"]);
+    fixture.exec(&[]).assert_stderr(10, &["needs the secret `password`", "-e password=SECRET"]);
     assert_eq!(fixture.exec(&["-C", "-e", &secret]).code, 0);
     fixture
         .exec(&["-e", &secret, "-e", "note=x"])
@@ -329,9 +272,7 @@ fn refuses_arguments_that_the_plan_includes() {
         (&["-e", "note=x"], "parameters"),
         (&["--override", "x", "--reason", "y"], "--override"),
     ] {
-        fixture
-            .exec(words)
-            .assert_stderr(64, &["includes its own", message]);
+        fixture.exec(words).assert_stderr(64, &["includes its own", message]);
     }
     let sandbox = &fixture.sandbox;
     sandbox
@@ -353,15 +294,9 @@ fn compares_two_plans() {
 
     fixture.sandbox.write(
         "own.etcdrb",
-        RUNBOOK
-            .replace("NAME", &fixture.name)
-            .replace("0640", "0600")
-            .as_bytes(),
+        RUNBOOK.replace("NAME", &fixture.name).replace("0640", "0600").as_bytes(),
     );
-    assert_eq!(
-        fixture.save("b.plan", &["-e", "note=two", "-l", "h1"]).code,
-        0
-    );
+    assert_eq!(fixture.save("b.plan", &["-e", "note=two", "-l", "h1"]).code, 0);
     let other = diff("b.plan");
     assert_eq!(other.code, 20, "{}", other.stderr);
     for words in [
@@ -374,11 +309,7 @@ fn compares_two_plans() {
         "own.etcdrb: sha256",
         "-    template \"note.j2\" to \"{dir}/{host.name}.txt\" mode 0640",
     ] {
-        assert!(
-            other.stdout.contains(words),
-            "`{words}` is not in:\n{}",
-            other.stdout
-        );
+        assert!(other.stdout.contains(words), "`{words}` is not in:\n{}", other.stdout);
     }
     assert_eq!(diff("nothing.plan").code, 10);
 }
@@ -396,15 +327,10 @@ fn same_inputs_give_the_same_file() {
         write_plan_file(&saved).unwrap().0.replace(&run, "RUN")
     };
     let without_digest = |text: String| {
-        let lines = text
-            .lines()
-            .filter(|line| !line.starts_with("  \"sha256\""));
+        let lines = text.lines().filter(|line| !line.starts_with("  \"sha256\""));
         lines.collect::<Vec<_>>().join("\n")
     };
-    assert_eq!(
-        without_digest(text("a.plan")),
-        without_digest(text("b.plan"))
-    );
+    assert_eq!(without_digest(text("a.plan")), without_digest(text("b.plan")));
 }
 
 #[runbook_test::needs(server)]
@@ -434,17 +360,13 @@ fn accepts_the_stricter_guards_of_release_0_5() {
             }
             if is_version {
                 plan.items.push(PlanItem::Ensure(Box::new(PlannedGuard {
-                    guard: Guard::SameVersion {
-                        members: plan.members.keys().cloned().collect(),
-                    },
+                    guard: Guard::SameVersion { members: plan.members.keys().cloned().collect() },
                     within_ms: Some(60_000),
                     ..planned.clone()
                 })));
             }
         }
-        cluster
-            .sandbox
-            .write("a.plan", write_plan_file(&saved).unwrap().0.as_bytes());
+        cluster.sandbox.write("a.plan", write_plan_file(&saved).unwrap().0.as_bytes());
         let output = cluster.sandbox.runbook(&["exec", "a.plan", "--dry-run"]);
         output.assert_stderr(0, &["makes the same changes"]);
     }
@@ -478,9 +400,7 @@ fn a_replacement_that_removes_first_is_stale() {
         step.number = number;
     }
     "0.6.0".clone_into(&mut saved.plan.tool);
-    cluster
-        .sandbox
-        .write("a.plan", write_plan_file(&saved).unwrap().0.as_bytes());
+    cluster.sandbox.write("a.plan", write_plan_file(&saved).unwrap().0.as_bytes());
 
     let output = cluster.sandbox.runbook(&["exec", "a.plan", "--yes"]);
     output.assert_stderr(8, &["0.6.0", "the plan is stale"]);

@@ -37,9 +37,7 @@ fn read(journal: &[u8]) {
 /// Numbers the records and chains them, to reach the code behind these checks.
 fn with_checksums(text: &str) -> String {
     let mut chain = "runbook-journal-1".to_owned();
-    let events = text
-        .lines()
-        .filter_map(|line| line.split_once(",\"at_ms\":"));
+    let events = text.lines().filter_map(|line| line.split_once(",\"at_ms\":"));
     let lines = events.enumerate().map(|(seq, (_, rest))| {
         let rest = rest.split(",\"chain\":").next().unwrap_or_default();
         let record = format!("{{\"seq\":{seq},\"at_ms\":{rest}");

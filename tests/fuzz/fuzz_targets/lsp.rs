@@ -11,8 +11,6 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     // Any change of the input moves the cursor.
     let sum: usize = bytes.iter().copied().map(usize::from).sum();
     let mut offsets = editor.text.char_indices().map(|(at, _)| at);
-    editor.cursor = offsets
-        .nth(sum % (bytes.len() + 1))
-        .unwrap_or(editor.text.len());
+    editor.cursor = offsets.nth(sum % (bytes.len() + 1)).unwrap_or(editor.text.len());
     editor.try_everything();
 });

@@ -6,12 +6,7 @@ use runbook_etcd::{Format, SettingsFile, StaticPod};
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     let value = text.lines().last().unwrap_or_default();
-    for format in [
-        Format::Environment,
-        Format::Unit,
-        Format::ConfigFile,
-        Format::Manifest,
-    ] {
+    for format in [Format::Environment, Format::Unit, Format::ConfigFile, Format::Manifest] {
         let file = SettingsFile::new("any", format, text);
         let _ = (StaticPod::read(&file), file.set_image(value));
         for flag in ["name", "log-outputs"] {

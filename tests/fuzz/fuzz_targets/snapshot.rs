@@ -21,10 +21,7 @@ fuzz_target!(|bytes: &[u8]| {
 });
 
 fn read(bytes: &[u8]) {
-    let options = InspectOptions {
-        hash_kv: true,
-        ..InspectOptions::default()
-    };
+    let options = InspectOptions { hash_kv: true, ..InspectOptions::default() };
     let report = inspect_source(&bytes, &options).expect("memory can be read");
     assert!(to_json(&report).is_object());
     if report.verdict.name() != "valid" {
@@ -44,10 +41,8 @@ fn fix_meta_checksum(image: &mut [u8], at: usize) {
     if page[16..20] != 0xED0C_DAED_u32.to_le_bytes() {
         return;
     }
-    let sum = page[16..72]
-        .iter()
-        .fold(0xcbf2_9ce4_8422_2325_u64, |sum, byte| {
-            (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-        });
+    let sum = page[16..72].iter().fold(0xcbf2_9ce4_8422_2325_u64, |sum, byte| {
+        (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
+    });
     page[72..80].copy_from_slice(&sum.to_le_bytes());
 }

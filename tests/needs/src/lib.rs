@@ -6,15 +6,7 @@ use syn::punctuated::Punctuated;
 use syn::{Attribute, Error, Ident, ItemFn, Token, parse_macro_input};
 
 /// `./test` and `.config/nextest.toml` select tests by these words.
-const NEEDS: [&str; 7] = [
-    "tools",
-    "time",
-    "server",
-    "smoke",
-    "etcd_3_4",
-    "all_cores",
-    "full_run",
-];
+const NEEDS: [&str; 7] = ["tools", "time", "server", "smoke", "etcd_3_4", "all_cores", "full_run"];
 
 /// Goes above `#[test]`. With the feature `all-tests`, `#[needs(server, time)]` turns the test
 /// `restores` into `restores::needs::server_and_time`. Without it, the function is no test.
@@ -32,10 +24,7 @@ fn expand(words: &[Ident], mut function: ItemFn) -> syn::Result<TokenStream> {
         let message = format!("unknown need; use one of: {}", NEEDS.join(", "));
         return Err(Error::new(word.span(), message));
     }
-    let for_runner: Vec<_> = function
-        .attrs
-        .extract_if(.., |a| is_for_runner(a))
-        .collect();
+    let for_runner: Vec<_> = function.attrs.extract_if(.., |a| is_for_runner(a)).collect();
     let name = &function.sig.ident;
     if for_runner.is_empty() {
         return Err(Error::new(name.span(), "put `needs` above `#[test]`"));

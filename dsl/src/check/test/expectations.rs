@@ -30,13 +30,13 @@ impl Checker<'_> {
                 TestLine::Expect(terms) if is_file_or_program(terms) => {
                     self.expect_file_or_program(terms, setup)
                 }
-                TestLine::Expect(terms) if self.is_one_word_condition(terms) => self
-                    .check_guard(&terms[0])
-                    .map(|g| Expectation::Guard(Box::new(g))),
+                TestLine::Expect(terms) if self.is_one_word_condition(terms) => {
+                    self.check_guard(&terms[0]).map(|g| Expectation::Guard(Box::new(g)))
+                }
                 TestLine::Expect(terms) => self.check_outcome(terms, line.span, runbook),
-                TestLine::ExpectGuard(guard) => self
-                    .check_guard(guard)
-                    .map(|g| Expectation::Guard(Box::new(g))),
+                TestLine::ExpectGuard(guard) => {
+                    self.check_guard(guard).map(|g| Expectation::Guard(Box::new(g)))
+                }
                 _ => continue,
             };
             any = true;
@@ -84,9 +84,8 @@ impl Checker<'_> {
             return Some(Expectation::Outcome(RunOutcome::Refused, Some(name)));
         }
         let phrase = words.join(" ");
-        if let Some(outcome) = RunOutcome::ALL
-            .into_iter()
-            .find(|outcome| outcome.as_str() == phrase)
+        if let Some(outcome) =
+            RunOutcome::ALL.into_iter().find(|outcome| outcome.as_str() == phrase)
         {
             return Some(Expectation::Outcome(outcome, None));
         }

@@ -35,9 +35,7 @@ impl Checker<'_> {
                 return None;
             }
         };
-        setup
-            .programs
-            .push((self.check_program_pattern(&terms[1], hosts)?, output));
+        setup.programs.push((self.check_program_pattern(&terms[1], hosts)?, output));
         Some(())
     }
 
@@ -58,10 +56,7 @@ impl Checker<'_> {
                 return None;
             }
         };
-        Some(Expectation::ProgramRan(
-            self.check_program_pattern(&terms[1], hosts)?,
-            ran,
-        ))
+        Some(Expectation::ProgramRan(self.check_program_pattern(&terms[1], hosts)?, ran))
     }
 
     /// Takes `on HOSTS` off the end of a line. Without it, the line is about all hosts.

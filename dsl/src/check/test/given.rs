@@ -21,10 +21,7 @@ impl Checker<'_> {
     }
 
     fn check_given_as_test(&mut self, given: Given<'_>, runbook: &CheckedRunbook) -> Option<Test> {
-        let source = SourceText {
-            name: "--given".to_owned(),
-            text: as_test(given),
-        };
+        let source = SourceText { name: "--given".to_owned(), text: as_test(given) };
         let parsed = parse_source(&source.text, self.sources.len(), None);
         self.sources.push(source);
         let file = parsed.map_err(|problems| self.problems.extend(problems));

@@ -18,16 +18,9 @@ impl Given<'_> {
             Some(at) if line[..at].ends_with("prints") => {
                 Some(format!("{} the given text", &line[..at]))
             }
-            Some(at) => Some(format!(
-                "{} is set",
-                line[..at].trim_end_matches('=').trim()
-            )),
+            Some(at) => Some(format!("{} is set", line[..at].trim_end_matches('=').trim())),
         };
-        lines
-            .iter()
-            .flat_map(|text| text.lines())
-            .filter_map(shown)
-            .collect()
+        lines.iter().flat_map(|text| text.lines()).filter_map(shown).collect()
     }
 }
 
@@ -66,8 +59,7 @@ pub(super) fn hide_values(source: usize, text: &mut String, problems: &mut [Diag
 /// Whether the problem repeats any part of the value.
 fn is_quoted(value: &str, problem: &Diagnostic) -> bool {
     fn words(text: &str) -> impl Iterator<Item = &str> {
-        text.split(|c: char| !c.is_alphanumeric())
-            .filter(|word| !word.is_empty())
+        text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
     }
     let labels = problem.labels().iter().map(|label| label.text.as_str());
     let mut texts = labels.chain([problem.message()]).chain(problem.help_text());
@@ -88,10 +80,7 @@ fn value_start(line: &str) -> Option<usize> {
         "member.db_size" | "member.db_size_in_use" | "member.quota" | "member.alarm" => None,
         "param" | "var" => {
             let is_of_name = |c: char| c.is_alphanumeric() || "_-".contains(c);
-            let rest = rest
-                .trim_start()
-                .trim_start_matches(is_of_name)
-                .trim_start();
+            let rest = rest.trim_start().trim_start_matches(is_of_name).trim_start();
             Some(line.len() - rest.strip_prefix('=').unwrap_or(rest).len())
         }
         _ => ["=", ":", " prints"]

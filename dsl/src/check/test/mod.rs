@@ -43,14 +43,10 @@ impl Checker<'_> {
             };
             match names.get(&name.value) {
                 Some(first) => self.report(
-                    Diagnostic::new(
-                        Code::DuplicateTest,
-                        "two tests have the same name",
-                        name.span,
-                    )
-                    .label("second")
-                    .with_label(*first, "first")
-                    .help("give it a name that sets it apart"),
+                    Diagnostic::new(Code::DuplicateTest, "two tests have the same name", name.span)
+                        .label("second")
+                        .with_label(*first, "first")
+                        .help("give it a name that sets it apart"),
                 ),
                 None => {
                     names.insert(name.value.clone(), name.span);
@@ -121,10 +117,7 @@ impl Checker<'_> {
         let lines = &test.block.lines;
         let setup = self.check_setup(&name, lines, runbook, TestSetup::default());
         let expect = self.check_expectations(&name, lines, runbook, &setup);
-        let context = EventContext {
-            setup: &setup,
-            runbook,
-        };
+        let context = EventContext { setup: &setup, runbook };
         let mut when = Vec::new();
         for line in lines {
             if let TestLine::When(terms) = &line.value {
@@ -133,12 +126,7 @@ impl Checker<'_> {
             }
         }
         self.check_event_order(&when);
-        Test {
-            name,
-            given: setup,
-            when,
-            expect,
-        }
+        Test { name, given: setup, when, expect }
     }
 
     /// Resolves `etcd1 and etcd2`. Reports an error and returns `None` if a host is unknown.
@@ -178,9 +166,7 @@ impl Checker<'_> {
 
     fn report_unknown_fact(&mut self, span: Span, message: &str, help: &str) {
         self.report(
-            Diagnostic::new(Code::UnknownFact, message, span)
-                .label("unknown here")
-                .help(help),
+            Diagnostic::new(Code::UnknownFact, message, span).label("unknown here").help(help),
         );
     }
 
@@ -260,12 +246,7 @@ fn required_guards(runbook: &CheckedRunbook) -> Vec<&GuardUse> {
     let of_steps = all.into_iter().flat_map(|s| &s.requires);
     let later = runbook.then.iter();
     let of_later = later.flat_map(|then| required_guards(&then.runbook));
-    runbook
-        .requires
-        .iter()
-        .chain(of_steps)
-        .chain(of_later)
-        .collect()
+    runbook.requires.iter().chain(of_steps).chain(of_later).collect()
 }
 
 /// The span from the first term to the last.

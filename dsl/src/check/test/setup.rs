@@ -55,12 +55,7 @@ impl Checker<'_> {
         runbook: &CheckedRunbook,
         setup: TestSetup,
     ) -> TestSetup {
-        let mut checked = SetupLines {
-            setup,
-            runbook,
-            facts: Vec::new(),
-            hosts: Vec::new(),
-        };
+        let mut checked = SetupLines { setup, runbook, facts: Vec::new(), hosts: Vec::new() };
         let mut conditions = Vec::new();
         let mut on_hosts = Vec::new();
         let mut variables = Vec::new();
@@ -93,10 +88,7 @@ impl Checker<'_> {
         }
         for hosts in missing {
             let hosts = self.resolve_hosts(hosts, &checked.setup);
-            checked
-                .setup
-                .missing_hosts
-                .extend(hosts.unwrap_or_default());
+            checked.setup.missing_hosts.extend(hosts.unwrap_or_default());
         }
         for (name, value, hosts) in variables {
             self.add_variable(name, value, hosts, &mut checked.setup);
@@ -127,9 +119,7 @@ impl Checker<'_> {
         }
         self.reject_cluster_facts(&checked);
         self.check_revision_fits_keys(&checked);
-        let SetupLines {
-            mut setup, hosts, ..
-        } = checked;
+        let SetupLines { mut setup, hosts, .. } = checked;
         setup.hosts = hosts.into_iter().map(|h| (h.host, h.condition)).collect();
         setup
     }
@@ -186,9 +176,7 @@ impl Checker<'_> {
                     "cluster", "fresh", "group", "version", "alarm", "keys", "revision",
                     "override", "param", "var",
                 ];
-                let near = words
-                    .iter()
-                    .find_map(|word| suggest::did_you_mean(word, known));
+                let near = words.iter().find_map(|word| suggest::did_you_mean(word, known));
                 let help = near.unwrap_or_else(|| FACTS.to_owned());
                 self.report_unknown_fact(span, "a test can't set this", &help);
                 return;
@@ -222,13 +210,9 @@ impl Checker<'_> {
         };
         if revision.is_none() {
             self.report(
-                Diagnostic::new(
-                    Code::BadCount,
-                    "expected a revision of at least 1",
-                    value.span,
-                )
-                .label("not a revision")
-                .help("say which revision the store is at: `given revision 5000`"),
+                Diagnostic::new(Code::BadCount, "expected a revision of at least 1", value.span)
+                    .label("not a revision")
+                    .help("say which revision the store is at: `given revision 5000`"),
             );
         }
         revision
@@ -290,11 +274,7 @@ impl Checker<'_> {
         let declared = checked.runbook.settable_parameters();
         let mut known = declared.iter();
         let Some(parameter) = known.find(|p| p.name.value == name.value) else {
-            let known = if self.may_suggest() {
-                &declared[..]
-            } else {
-                &[]
-            };
+            let known = if self.may_suggest() { &declared[..] } else { &[] };
             let names = known.iter().map(|p| p.name.value.as_str());
             let help = suggest::did_you_mean(&name.value, names);
             self.report(
@@ -315,10 +295,7 @@ impl Checker<'_> {
             ty if *ty.item() == Type::Secret => self.check_constant(&Type::Text, value),
             ty => self.check_constant(ty, value),
         }
-        let first = checked
-            .setup
-            .parameters
-            .insert(name.value.clone(), value.clone());
+        let first = checked.setup.parameters.insert(name.value.clone(), value.clone());
         self.report_repeated(name, first.as_ref());
     }
 
@@ -343,18 +320,13 @@ impl Checker<'_> {
             );
         }
         let hosts = match hosts {
-            Some(hosts) => self
-                .resolve_hosts(hosts, setup)
-                .into_iter()
-                .flatten()
-                .map(Some)
-                .collect(),
+            Some(hosts) => {
+                self.resolve_hosts(hosts, setup).into_iter().flatten().map(Some).collect()
+            }
             None => vec![None],
         };
         for host in hosts {
-            let first = setup
-                .variables
-                .insert((host, name.value.clone()), value.clone());
+            let first = setup.variables.insert((host, name.value.clone()), value.clone());
             self.report_repeated(name, first.as_ref());
         }
     }
@@ -400,9 +372,7 @@ impl Checker<'_> {
             ["unreachable"] => HostCondition::Unreachable,
             ["learner"] | ["a", "learner"] => HostCondition::Learner,
             words => {
-                let near = words
-                    .iter()
-                    .find_map(|w| suggest::did_you_mean(w, CONDITIONS));
+                let near = words.iter().find_map(|w| suggest::did_you_mean(w, CONDITIONS));
                 let all = "a host can be `down` (etcd stopped), `dead`, `unreachable` or `a learner`; the file of a path parameter can be `missing`, `corrupt`, `of another cluster` or `of version \"3.6.0\"`";
                 self.report_unknown_fact(
                     span_of(rest),
@@ -425,11 +395,7 @@ impl Checker<'_> {
                 continue;
             }
             self.check_host_condition(&host, condition, subject.span, &checked.setup);
-            checked.hosts.push(HostLine {
-                host,
-                condition,
-                span,
-            });
+            checked.hosts.push(HostLine { host, condition, span });
         }
     }
 
@@ -442,11 +408,7 @@ impl Checker<'_> {
         setup: &TestSetup,
     ) {
         let members = setup.members;
-        let is_member = setup
-            .all_hosts()
-            .iter()
-            .take(members)
-            .any(|own| own == host);
+        let is_member = setup.all_hosts().iter().take(members).any(|own| own == host);
         let problem = match condition {
             HostCondition::Down if !is_member => "this host has no etcd that could be down",
             HostCondition::Learner if !is_member => "this host isn't a member",

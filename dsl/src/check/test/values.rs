@@ -51,9 +51,7 @@ impl Checker<'_> {
             _ => None,
         };
         if let (Some("alarm"), Some(alarm)) = (member_field(own), alarm(own)) {
-            setup
-                .alarms
-                .extend(hosts.into_iter().map(|host| (host, alarm)));
+            setup.alarms.extend(hosts.into_iter().map(|host| (host, alarm)));
             return Some(());
         }
         for host in hosts {

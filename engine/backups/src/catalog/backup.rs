@@ -87,10 +87,7 @@ impl Unusable {
     }
 
     pub(crate) fn newer(id: &str, newer: &Newer) -> Self {
-        Self {
-            doubt: Some(Doubt::Newer),
-            ..Self::new(id, format!("it was {newer}"))
-        }
+        Self { doubt: Some(Doubt::Newer), ..Self::new(id, format!("it was {newer}")) }
     }
 }
 
@@ -102,9 +99,7 @@ impl Backup {
         keys: &BackupKeys,
         signers: Option<&Signers>,
     ) -> Result<Option<Self>, BackupError> {
-        keys.memory.backup(store, id, signers.is_some(), || {
-            Self::read_now(store, id, signers)
-        })
+        keys.memory.backup(store, id, signers.is_some(), || Self::read_now(store, id, signers))
     }
 
     fn read_now(
@@ -140,9 +135,7 @@ impl Backup {
             return Err(unusable(format!("it was renamed from `{}`", manifest.id())));
         }
         let Some(stored) = manifest.stored.clone() else {
-            return Err(unusable(
-                "its manifest doesn't describe the file".to_owned(),
-            ));
+            return Err(unusable("its manifest doesn't describe the file".to_owned()));
         };
         let file = stored.name();
         let name = format!("{id}/{file}");
@@ -156,19 +149,16 @@ impl Backup {
                 signer,
                 link: ManifestLink::new(id, &text),
             })),
-            Some(size) => Err(unusable(format!(
-                "`{file}` has {size} bytes instead of {}",
-                stored.size
-            ))),
+            Some(size) => {
+                Err(unusable(format!("`{file}` has {size} bytes instead of {}", stored.size)))
+            }
             None => Err(unusable(format!("`{file}` is missing"))),
         }
     }
 
     /// The backup that has this file; none if the file isn't in a store.
     pub(crate) fn of_file(path: &Path, keys: &BackupKeys) -> Result<Option<Self>, BackupError> {
-        let dir = path
-            .parent()
-            .filter(|_| NAMES.iter().any(|name| path.ends_with(name)));
+        let dir = path.parent().filter(|_| NAMES.iter().any(|name| path.ends_with(name)));
         let id = dir.and_then(|dir| dir.file_name()?.to_str());
         let (Some(store), Some(id)) = (dir.and_then(Path::parent), id.filter(|id| is_id(id)))
         else {
@@ -233,9 +223,8 @@ impl Backup {
             |error: &dyn std::fmt::Display| BackupError::unusable(&self.id, error.to_string());
         let plain = PlainSnapshot::open(&self.path, keys)?;
         let sha256 = parse_sha256(&self.manifest.sha256).map_err(|error| unusable(&error))?;
-        let verified = plain
-            .verify(Some(&sha256), Allow::default())
-            .map_err(|error| unusable(&error))?;
+        let verified =
+            plain.verify(Some(&sha256), Allow::default()).map_err(|error| unusable(&error))?;
         Ok(crate::key_places(verified.database()))
     }
 
@@ -247,11 +236,8 @@ impl Backup {
         self.unpack(&self.path, keys, |content| {
             let plain = content.stream.take(expected.size() + 1);
             let mut found = Checksum::default();
-            io::copy(
-                &mut BufReader::with_capacity(BUFFER_SIZE, plain),
-                &mut found,
-            )
-            .map_err(|error| BackupError::unpack(&self.path, error))?;
+            io::copy(&mut BufReader::with_capacity(BUFFER_SIZE, plain), &mut found)
+                .map_err(|error| BackupError::unpack(&self.path, error))?;
             Ok(found == *expected)
         })
     }
@@ -295,9 +281,7 @@ impl Backup {
             let activity = Activity::start("writing the snapshot", self.manifest.size);
             io::copy(&mut activity.watch(File::open(plain.path())?), &mut hash)?;
             if hash.finish().sha256 != self.manifest.sha256 {
-                return Err(io::Error::other(
-                    "the snapshot isn't the one in the manifest",
-                ));
+                return Err(io::Error::other("the snapshot isn't the one in the manifest"));
             }
             file.as_file().sync_all()?;
             file.persist_noclobber(path).map_err(|e| e.error)?;

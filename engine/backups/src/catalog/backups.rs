@@ -40,11 +40,7 @@ pub struct Backups {
 
 impl Backups {
     pub const fn new(store: Store, cluster: Cluster, keys: BackupKeys) -> Self {
-        Self {
-            store,
-            cluster,
-            keys,
-        }
+        Self { store, cluster, keys }
     }
 
     pub const fn keys(&self) -> &BackupKeys {
@@ -88,10 +84,7 @@ impl Backups {
     /// If the store can't be used.
     pub fn new_backup(&self, run: &str) -> Result<RunBackup, BackupError> {
         self.check_can_add()?;
-        Ok(RunBackup {
-            store: self.store.clone(),
-            run: run.to_owned(),
-        })
+        Ok(RunBackup { store: self.store.clone(), run: run.to_owned() })
     }
 
     /// Stores a verified snapshot. The manifest's `stored`, `sorts_at`, `previous`, `timeline`,
@@ -163,9 +156,7 @@ impl Backups {
                 snapshot.rewind()?;
                 pack_and_encrypt(&mut activity.watch(&mut *snapshot), &recipients, file)
             })?;
-        let decided = deciding
-            .join()
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        let decided = deciding.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         manifest.set_history(decided);
         stored.recipients.clone_from(&self.keys.recipients);
         self.complete(&names, manifest, stored, signing_key.as_ref())
@@ -191,9 +182,7 @@ impl Backups {
         }
         let newest = listing.backups.first().map(|b| b.manifest.position());
         let mut before = listing.predecessor(manifest);
-        before
-            .iter_mut()
-            .for_each(|before| before.lost.retain(|id| names.all().contains(id)));
+        before.iter_mut().for_each(|before| before.lost.retain(|id| names.all().contains(id)));
         let newest = newest.max(before.as_ref().map(|before| before.manifest.position()));
         let ahead = newest.filter(|newest| *newest >= manifest.position());
         manifest.sorts_at = ahead.map(|newest| newest.saturating_add(1));
@@ -242,19 +231,11 @@ impl Backups {
         }
         let link = self.add_manifest(&id, &manifest, signing_key, Some(&name))?;
         self.keys.memory.add_prefix(&self.store, &id);
-        Ok(Backup {
-            path: self.store.path(&name),
-            id,
-            manifest,
-            stored,
-            signer: None,
-            link,
-        })
+        Ok(Backup { path: self.store.path(&name), id, manifest, stored, signer: None, link })
     }
 
     fn add_marker(&self, marker: &str) -> Result<(), BackupError> {
-        self.store
-            .create(marker, &self.keys, |file| file.write_all(b"\n"))?;
+        self.store.create(marker, &self.keys, |file| file.write_all(b"\n"))?;
         let prefix = marker.split('/').next().unwrap_or_default();
         self.keys.memory.add_prefix(&self.store, prefix);
         Ok(())
@@ -277,8 +258,7 @@ impl Backups {
         let link = ManifestLink::new(id, text);
         let (name, signature_name) = (format!("{id}/{MANIFEST}"), format!("{id}/{SIGNATURE}"));
         let create = |name: &str, text: &[u8]| {
-            self.store
-                .create(name, &self.keys, |file| file.write_all(text))
+            self.store.create(name, &self.keys, |file| file.write_all(text))
         };
         let mut created = Vec::from_iter(snapshot);
         let written = match signature {
@@ -334,11 +314,7 @@ impl Backups {
     /// If it isn't missing, or the record can't be signed or written.
     pub fn forget(&self, id: &str) -> Result<(), BackupError> {
         let chain = self.list()?.chain;
-        let gone: BTreeSet<_> = chain
-            .missing()
-            .filter(|link| link.id == id)
-            .cloned()
-            .collect();
+        let gone: BTreeSet<_> = chain.missing().filter(|link| link.id == id).cloned().collect();
         if gone.is_empty() || self.store.size(&format!("{id}/{MANIFEST}"))?.is_some() {
             return Err(BackupError::NotMissing { id: id.to_owned() });
         }

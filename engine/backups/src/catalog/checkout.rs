@@ -35,29 +35,17 @@ fn top_of_checkout(path: &Path) -> Option<&Path> {
 
 fn is_copy(recorded: &Path, own: &Path, has_own_name: bool) -> bool {
     let top = top_of_checkout(own);
-    let is_generic = own
-        .file_stem()
-        .is_some_and(|stem| stem == "hosts" || stem == "inventory");
+    let is_generic = own.file_stem().is_some_and(|stem| stem == "hosts" || stem == "inventory");
     // Outside of a repository, the file's name has to do, or else its directory's.
-    let base = top.or_else(|| {
-        own.ancestors()
-            .nth(1 + usize::from(is_generic && !has_own_name))
-    });
+    let base = top.or_else(|| own.ancestors().nth(1 + usize::from(is_generic && !has_own_name)));
     let Some(name) = base.and_then(|base| own.strip_prefix(base).ok()) else {
         return false;
     };
     // `eu/prod.inv` ends like `prod.inv`, but this checkout may have both.
-    let mut dirs = own
-        .ancestors()
-        .skip(1)
-        .filter(|dir| top.is_none_or(|top| dir == &top));
+    let mut dirs = own.ancestors().skip(1).filter(|dir| top.is_none_or(|top| dir == &top));
     let is_neighbor = dirs.any(|dir| {
-        let ends = recorded
-            .ancestors()
-            .filter_map(|start| recorded.strip_prefix(start).ok());
-        let mut others = ends
-            .filter(|end| !own.ends_with(end))
-            .map(|end| dir.join(end));
+        let ends = recorded.ancestors().filter_map(|start| recorded.strip_prefix(start).ok());
+        let mut others = ends.filter(|end| !own.ends_with(end)).map(|end| dir.join(end));
         others.any(|other| other.canonicalize().is_ok_and(|other| other != own))
     });
     own.is_absolute() && recorded.ends_with(name) && !is_neighbor

@@ -125,11 +125,7 @@ impl Backups {
             return Err(BackupError::NotFound { which, store });
         }
         let reasons = skipped.iter().map(|b| format!("{}: {}", b.id, b.why));
-        Err(BackupError::AllUnusable {
-            which,
-            store,
-            reasons: reasons.take(REASONS).collect(),
-        })
+        Err(BackupError::AllUnusable { which, store, reasons: reasons.take(REASONS).collect() })
     }
 }
 

@@ -37,15 +37,10 @@ impl Backups {
     /// # Errors
     /// If the store can't be written, or belongs to another cluster.
     pub fn note_failure(&self, at: Timestamp) -> Result<(), BackupError> {
-        if self
-            .recent(&self.names()?, Purpose::Adding)?
-            .backups
-            .is_empty()
-        {
+        if self.recent(&self.names()?, Purpose::Adding)?.backups.is_empty() {
             return Ok(());
         }
-        self.store()
-            .create(&note_name(at), self.keys(), |note| writeln!(note, "{at}"))?;
+        self.store().create(&note_name(at), self.keys(), |note| writeln!(note, "{at}"))?;
         self.forget_failures_before(at)
     }
 
@@ -65,8 +60,6 @@ impl Backups {
     pub fn forget_failures_before(&self, time: Timestamp) -> Result<(), BackupError> {
         let mut earlier = self.failures()?;
         earlier.retain(|at| at.as_millisecond() < time.as_millisecond());
-        earlier
-            .into_iter()
-            .try_for_each(|at| self.store().remove(&note_name(at)))
+        earlier.into_iter().try_for_each(|at| self.store().remove(&note_name(at)))
     }
 }

@@ -53,10 +53,7 @@ pub struct HeldBackup {
 impl HeldBackup {
     /// None unless the path is that of a [`RunBackup`], and the keys name a directory to hold it in.
     pub fn at(path: &Path, keys: &BackupKeys) -> Option<Self> {
-        Some(Self::in_dir(
-            keys.held_dir.as_ref()?,
-            RunBackup::parse(path)?,
-        ))
+        Some(Self::in_dir(keys.held_dir.as_ref()?, RunBackup::parse(path)?))
     }
 
     fn in_dir(dir: &Path, pending: RunBackup) -> Self {
@@ -77,11 +74,7 @@ impl HeldBackup {
     }
 
     pub fn file(&self) -> &Path {
-        if self.is_sealed() {
-            &self.sealed
-        } else {
-            &self.plain
-        }
+        if self.is_sealed() { &self.sealed } else { &self.plain }
     }
 
     /// The plain file is removed last, so an interruption leaves the backup unsealed.
@@ -223,11 +216,7 @@ impl HeldBackup {
         add: impl FnOnce(&Backups, Manifest) -> Result<Backup, BackupError>,
     ) -> Result<Backup, BackupError> {
         let place = self.pending.store.place();
-        let store = if keys.has_named_store {
-            Store::existing(place)
-        } else {
-            Store::new(place)
-        };
+        let store = if keys.has_named_store { Store::existing(place) } else { Store::new(place) };
         let cluster = Cluster {
             name: manifest.cluster.clone(),
             hosts: manifest.hosts.clone(),

@@ -55,17 +55,12 @@ impl FromStr for KeepRules {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parse = |rule: &str| {
-            KeepRule::parse(rule).ok_or_else(|| InvalidKeepRules {
-                rule: rule.trim().to_owned(),
-            })
+            KeepRule::parse(rule).ok_or_else(|| InvalidKeepRules { rule: rule.trim().to_owned() })
         };
         text.split(',')
             .map(parse)
             .collect::<Result<_, _>>()
-            .map(|rules| Self {
-                rules,
-                discards_data: false,
-            })
+            .map(|rules| Self { rules, discards_data: false })
     }
 }
 

@@ -54,18 +54,11 @@ impl Listing {
         let end = |(at, timeline): (usize, &Timeline<'_>)| KnownBackup {
             ends_timeline: true,
             is_in_doubt: at > 0
-                && !timelines[at - 1]
-                    .first()
-                    .manifest
-                    .is_restored_since(&timeline.last().manifest),
+                && !timelines[at - 1].first().manifest.is_restored_since(&timeline.last().manifest),
             ..timeline.last().known()
         };
-        let mut ends: Vec<_> = timelines
-            .iter()
-            .take(NAMED_TIMELINES)
-            .enumerate()
-            .map(end)
-            .collect();
+        let mut ends: Vec<_> =
+            timelines.iter().take(NAMED_TIMELINES).enumerate().map(end).collect();
         let compared = self.into_compared(keys, |_| false);
         ends.retain(|end| compared.iter().all(|known| known.id != end.id));
         [compared, ends].concat()
@@ -86,14 +79,11 @@ impl Listing {
     ) -> Vec<KnownBackup> {
         let mut is_suspect = false;
         while let Some(latest) = self.backups.first() {
-            let both: Vec<_> = [latest]
-                .into_iter()
-                .chain(self.fell_from(&latest.manifest))
-                .collect();
+            let both: Vec<_> =
+                [latest].into_iter().chain(self.fell_from(&latest.manifest)).collect();
             is_suspect |= both.len() > 1;
-            let Some(damaged) = both
-                .iter()
-                .find(|b| worth_verifying(&b.manifest) && b.is_damaged(keys))
+            let Some(damaged) =
+                both.iter().find(|b| worth_verifying(&b.manifest) && b.is_damaged(keys))
             else {
                 let known = |backup: &&Backup| KnownBackup {
                     is_latest: !is_suspect,

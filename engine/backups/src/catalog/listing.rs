@@ -36,11 +36,7 @@ pub struct Listing {
 impl Listing {
     /// Why each backup is or isn't the cluster's, for `-v`. The newest comes first.
     pub fn explain(&self) -> impl Iterator<Item = String> {
-        self.history
-            .ownership
-            .iter()
-            .rev()
-            .map(|(id, ownership)| format!("{id}: {ownership}"))
+        self.history.ownership.iter().rev().map(|(id, ownership)| format!("{id}: {ownership}"))
     }
 
     /// Whether `prune` thins it.
@@ -57,10 +53,7 @@ impl Listing {
         if choices.is_empty() {
             return Ok(());
         }
-        Err(BackupError::SeveralClusters {
-            store: store.place().to_owned(),
-            choices,
-        })
+        Err(BackupError::SeveralClusters { store: store.place().to_owned(), choices })
     }
 
     /// The backups that can't be used, although they are newer than any that can.
@@ -72,8 +65,7 @@ impl Listing {
 
     /// Why the newest backup can't be read, if the store refuses it.
     pub fn refusal(&self) -> Option<&Unusable> {
-        self.newer_unusable()
-            .find(|other| other.doubt == Some(Doubt::Refused))
+        self.newer_unusable().find(|other| other.doubt == Some(Doubt::Refused))
     }
 }
 
@@ -103,11 +95,7 @@ impl Backups {
     /// If the store can't be read, or another cluster uses it.
     pub fn list(&self) -> Result<Listing, BackupError> {
         let names = self.names()?;
-        self.list_these(
-            &names,
-            names.all().iter().map(String::as_str).collect(),
-            true,
-        )
+        self.list_these(&names, names.all().iter().map(String::as_str).collect(), true)
     }
 
     /// The newest backups, and the earlier ones that make them suspect. The cost doesn't grow with the
@@ -133,9 +121,7 @@ impl Backups {
     /// Whether jobs on the nodes of several clusters may use the store. A clone runs the same job at the
     /// same addresses, so only the hosts can tell which backups are theirs.
     pub fn may_have_jobs_of_clones(&self) -> bool {
-        let listing = self
-            .names()
-            .and_then(|names| self.recent(&names, Purpose::Adding));
+        let listing = self.names().and_then(|names| self.recent(&names, Purpose::Adding));
         listing.is_ok_and(|listing| {
             let mut all = listing.backups.iter().chain(&listing.others);
             listing.history.has_strangers && all.any(|backup| backup.manifest.node.is_some())
@@ -177,20 +163,15 @@ impl Backups {
             ids.extend(fitting.iter().flat_map(|id| names.higher_before(id)));
             ids.extend(fitting);
         }
-        let (is_all, is_choosing) = (
-            ids.len() == names.all().len(),
-            matches!(purpose, Purpose::Choosing(_)),
-        );
+        let (is_all, is_choosing) =
+            (ids.len() == names.all().len(), matches!(purpose, Purpose::Choosing(_)));
         let listing = match self.list_these(names, ids.clone(), is_choosing) {
             // Whose they are follows from one backup to the next, so none can be left out.
             Err(BackupError::OtherCluster { .. }) if !is_all => return self.list(),
             Ok(listing) if listing.history.has_strangers && !is_all => return self.list(),
             listing => listing?,
         };
-        let lost = listing
-            .backups
-            .iter()
-            .flat_map(|backup| listing.history.losses(&backup.id));
+        let lost = listing.backups.iter().flat_map(|backup| listing.history.losses(&backup.id));
         let mut unread: BTreeSet<_> = lost.filter(|id| !ids.contains(id.as_str())).collect();
         unread.retain(|id| is_choosing && names.all().contains(id));
         if unread.is_empty() {
@@ -216,9 +197,7 @@ impl Backups {
                 Err(unusable) => listing.unusable.push(unusable),
             }
         }
-        listing
-            .backups
-            .sort_by_cached_key(|b| Reverse(b.manifest.position()));
+        listing.backups.sort_by_cached_key(|b| Reverse(b.manifest.position()));
         let history = self.history(&listing.backups);
         if let Some(other) = &history.intruder {
             let describe =
@@ -230,15 +209,11 @@ impl Backups {
                 wanted: describe(&cluster.name, &cluster.hosts),
             });
         }
-        for backup in listing
-            .backups
-            .extract_if(.., |b| history.relation(b) > Relation::Inherited)
+        for backup in listing.backups.extract_if(.., |b| history.relation(b) > Relation::Inherited)
         {
             if history.relation(&backup) == Relation::Planted {
-                let why = format!(
-                    "it's of another cluster, on {}",
-                    backup.manifest.hosts.join(", ")
-                );
+                let why =
+                    format!("it's of another cluster, on {}", backup.manifest.hosts.join(", "));
                 listing.unusable.push(Unusable::new(&backup.id, why));
             } else {
                 listing.others.push(backup);
@@ -250,21 +225,14 @@ impl Backups {
             listing.chain = Chain::of(&[listing.backups.as_slice(), &listing.others].concat());
             // A backup that another cluster has pruned would look like a missing successor.
             if with_records || listing.history.has_strangers {
-                listing
-                    .chain
-                    .read_records(store, &keys.memory, signers.as_ref())?;
+                listing.chain.read_records(store, &keys.memory, signers.as_ref())?;
             }
         }
         let unread =
             BTreeSet::from_iter(names.all().iter().filter(|id| !ids.contains(id.as_str())));
-        let missing = listing
-            .chain
-            .missing()
-            .filter(|link| !unread.contains(&link.id));
+        let missing = listing.chain.missing().filter(|link| !unread.contains(&link.id));
         let why = "it's missing, and there is no signed record that it was pruned";
-        listing
-            .unusable
-            .extend(missing.map(|link| Unusable::new(&link.id, why.to_owned())));
+        listing.unusable.extend(missing.map(|link| Unusable::new(&link.id, why.to_owned())));
         listing.unusable.extend(listing.chain.newer.clone());
         listing.unusable.sort_by(|a, b| b.id.cmp(&a.id));
         // A damaged backup keeps its own reason.
@@ -306,10 +274,8 @@ impl Backups {
         };
         let share = ids.len().div_ceil(at_once).max(1);
         let shares = std::thread::scope(|scope| {
-            let readers: Vec<_> = ids
-                .chunks(share)
-                .map(|ids| scope.spawn(move || read(ids)))
-                .collect();
+            let readers: Vec<_> =
+                ids.chunks(share).map(|ids| scope.spawn(move || read(ids))).collect();
             let results = readers.into_iter().map(|reader| reader.join());
             results
                 .map(|found| found.unwrap_or_else(|panic| resume_unwind(panic)))

@@ -28,10 +28,7 @@ impl Names {
             Some((position.parse().ok()?, id.to_owned()))
         };
         let ids = BTreeSet::from_iter(prefixes.iter().filter(|name| is_id(name)).cloned());
-        let markers = prefixes
-            .iter()
-            .filter_map(marker)
-            .filter(|(_, id)| ids.contains(id));
+        let markers = prefixes.iter().filter_map(marker).filter(|(_, id)| ids.contains(id));
         Self {
             markers: BTreeSet::from_iter(markers).into_iter().rev().collect(),
             ids: ids.into_iter().rev().collect(),
@@ -45,19 +42,9 @@ impl Names {
     /// The names among which the newest backup is: the last ones, and those with later markers.
     pub(crate) fn newest(&self, width: usize) -> BTreeSet<&str> {
         let last = &self.ids[..width.min(self.ids.len())];
-        let since = last
-            .last()
-            .and_then(|id| time_of(id))
-            .map_or(i64::MIN, Timestamp::as_second);
-        let marked = self
-            .markers
-            .iter()
-            .take(width)
-            .filter(|(position, _)| *position >= since);
-        last.iter()
-            .chain(marked.map(|(_, id)| id))
-            .map(String::as_str)
-            .collect()
+        let since = last.last().and_then(|id| time_of(id)).map_or(i64::MIN, Timestamp::as_second);
+        let marked = self.markers.iter().take(width).filter(|(position, _)| *position >= since);
+        last.iter().chain(marked.map(|(_, id)| id)).map(String::as_str).collect()
     }
 
     pub(crate) fn fitting<'a>(
@@ -65,10 +52,7 @@ impl Names {
         wanted: &Wanted,
     ) -> impl Iterator<Item = &'a str> + use<'a> {
         let fits = fits(wanted);
-        self.ids
-            .iter()
-            .map(String::as_str)
-            .filter(move |id| fits(id))
+        self.ids.iter().map(String::as_str).filter(move |id| fits(id))
     }
 
     /// The earlier backups that show best that this one's revision has fallen: the highest of all, and
@@ -76,22 +60,14 @@ impl Names {
     pub(crate) fn higher_before(&self, id: &str) -> impl Iterator<Item = &str> {
         let earlier = self.ids.iter().filter(|other| other.as_str() < id);
         let mut higher = earlier.filter(|other| revision_of(other) > revision_of(id));
-        let highest = higher
-            .clone()
-            .max_by_key(|other| (revision_of(other), *other));
-        [highest, higher.next()]
-            .into_iter()
-            .flatten()
-            .map(String::as_str)
+        let highest = higher.clone().max_by_key(|other| (revision_of(other), *other));
+        [highest, higher.next()].into_iter().flatten().map(String::as_str)
     }
 
     /// The name of the marker that a new backup needs, if any.
     pub(crate) fn new_marker(&self, manifest: &Manifest) -> Option<String> {
         let id = manifest.id();
-        let is_hidden = self
-            .ids
-            .get(LEAST_WIDTH - 1)
-            .is_some_and(|later| *later > id);
+        let is_hidden = self.ids.get(LEAST_WIDTH - 1).is_some_and(|later| *later > id);
         is_hidden.then(|| marker_of(manifest))
     }
 
@@ -103,11 +79,7 @@ impl Names {
 }
 
 fn marker_of(manifest: &Manifest) -> String {
-    format!(
-        "{MARKER_PREFIX}{}-{}/marker",
-        manifest.position(),
-        manifest.id()
-    )
+    format!("{MARKER_PREFIX}{}-{}/marker", manifest.position(), manifest.id())
 }
 
 /// Says whether a backup's name fits. Names sort like times.
@@ -118,10 +90,8 @@ pub(crate) fn fits(wanted: &Wanted) -> impl Fn(&str) -> bool + use<> {
         Wanted::Id(id) => (None, Some(id.clone())),
     };
     move |id| {
-        let is_early = |time: &String| {
-            id.get(..time.len())
-                .is_some_and(|taken| taken <= time.as_str())
-        };
+        let is_early =
+            |time: &String| id.get(..time.len()).is_some_and(|taken| taken <= time.as_str());
         until.as_ref().is_none_or(is_early) && name.as_ref().is_none_or(|name| name == id)
     }
 }

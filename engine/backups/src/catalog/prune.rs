@@ -59,31 +59,16 @@ impl Backups {
         let listing = self.list_for_removal()?;
         listing.check_decided(self.store())?;
         if listing.backups.is_empty() {
-            return Ok(Pruned {
-                unusable: listing.unusable,
-                ..Pruned::default()
-            });
+            return Ok(Pruned { unusable: listing.unusable, ..Pruned::default() });
         }
-        if let Some(future) = listing
-            .backups
-            .iter()
-            .find(|b| b.manifest.taken_at() > Some(now))
-        {
-            return Err(BackupError::FromFuture {
-                id: future.id.clone(),
-            });
+        if let Some(future) = listing.backups.iter().find(|b| b.manifest.taken_at() > Some(now)) {
+            return Err(BackupError::FromFuture { id: future.id.clone() });
         }
-        let own: Vec<_> = listing
-            .backups
-            .iter()
-            .filter(|b| listing.is_of_these_machines(b))
-            .collect();
+        let own: Vec<_> =
+            listing.backups.iter().filter(|b| listing.is_of_these_machines(b)).collect();
         let times = kept_times(&own, &listing, rules);
-        let unwanted = own.iter().filter(|b| {
-            b.manifest
-                .taken_at()
-                .is_some_and(|time| !times.contains(&time))
-        });
+        let unwanted =
+            own.iter().filter(|b| b.manifest.taken_at().is_some_and(|time| !times.contains(&time)));
         let mut going: BTreeSet<&str> = unwanted.map(|backup| &*backup.id).collect();
         if !going.is_empty() {
             going.remove(&*self.choose(&Wanted::Latest, now)?.backup.id);
@@ -98,22 +83,14 @@ impl Backups {
                 spared.insert(id.to_owned(), why.to_owned());
             }
         }
-        let (removed, kept) = listing
-            .backups
-            .iter()
-            .cloned()
-            .partition(|b| going.contains(&*b.id));
-        let others = listing
-            .timelines()
-            .into_iter()
-            .filter(|t| !listing.is_of_these_machines(t.last()));
+        let (removed, kept) = listing.backups.iter().cloned().partition(|b| going.contains(&*b.id));
+        let others =
+            listing.timelines().into_iter().filter(|t| !listing.is_of_these_machines(t.last()));
         let pruned = Pruned {
             kept,
             removed,
             spared: spared.into_iter().collect(),
-            untouched: others
-                .map(|t| (t.id(), t.last().manifest.hosts.clone()))
-                .collect(),
+            untouched: others.map(|t| (t.id(), t.last().manifest.hosts.clone())).collect(),
             unusable: listing.unusable.clone(),
             leftovers: self.store().leftovers()?,
         };
@@ -129,10 +106,8 @@ impl Backups {
     /// If one of them doesn't exist, or has the cluster's latest backup.
     pub fn remove_timelines(&self, ids: &[String], is_dry: bool) -> Result<Pruned, BackupError> {
         let listing = self.list_for_removal()?;
-        let (named, rest): (Vec<_>, Vec<_>) = listing
-            .timelines()
-            .into_iter()
-            .partition(|t| ids.contains(&t.id()));
+        let (named, rest): (Vec<_>, Vec<_>) =
+            listing.timelines().into_iter().partition(|t| ids.contains(&t.id()));
         if let Some(id) = ids.iter().find(|id| named.iter().all(|t| t.id() != **id)) {
             return Err(BackupError::NoTimeline(id.clone()));
         }
@@ -141,17 +116,9 @@ impl Backups {
             return Err(BackupError::CurrentTimeline(current.id()));
         }
         let backups = |timelines: Vec<Timeline<'_>>| {
-            timelines
-                .into_iter()
-                .flat_map(|t| t.backups)
-                .cloned()
-                .collect()
+            timelines.into_iter().flat_map(|t| t.backups).cloned().collect()
         };
-        let pruned = Pruned {
-            kept: backups(rest),
-            removed: backups(named),
-            ..Pruned::default()
-        };
+        let pruned = Pruned { kept: backups(rest), removed: backups(named), ..Pruned::default() };
         if !is_dry {
             self.remove(&pruned, &listing.chain)?;
         }
@@ -160,11 +127,7 @@ impl Backups {
 
     fn list_for_removal(&self) -> Result<Listing, BackupError> {
         let listing = self.list()?;
-        if let Some(newer) = listing
-            .unusable
-            .iter()
-            .find(|b| b.doubt == Some(Doubt::Newer))
-        {
+        if let Some(newer) = listing.unusable.iter().find(|b| b.doubt == Some(Doubt::Newer)) {
             return Err(BackupError::NewerInStore(newer.clone()));
         }
         self.check_signing(&listing)?;
@@ -236,10 +199,7 @@ impl Backups {
                 } else {
                     "the later backups of its timeline are corrupt or can't be read"
                 };
-                spared.insert(
-                    backup.id.clone(),
-                    format!("{what}, so it stays until {until}"),
-                );
+                spared.insert(backup.id.clone(), format!("{what}, so it stays until {until}"));
                 if !ended.backups[at + 1..].iter().any(goes) || self.is_sound(backup)? {
                     break;
                 }
@@ -247,10 +207,7 @@ impl Backups {
             if next.first().manifest.timeline.is_none() && ended.last().manifest.timeline.is_none()
             {
                 let why = || {
-                    format!(
-                        "only this backup shows that a timeline ends with {}",
-                        ended.last().id
-                    )
+                    format!("only this backup shows that a timeline ends with {}", ended.last().id)
                 };
                 spared.entry(next.first().id.clone()).or_insert_with(why);
             }
@@ -307,10 +264,8 @@ fn minimal_subset<T: Clone>(mut items: Vec<T>, is_enough: impl Fn(&[T]) -> bool)
 /// Machines that may still be in use keep what their own `prune` would.
 fn kept_times(own: &[&Backup], listing: &Listing, rules: &KeepRules) -> BTreeSet<Timestamp> {
     let mut times = rules.select(own);
-    let former = own
-        .iter()
-        .copied()
-        .filter(|b| listing.history.relation(b) == Relation::JustReplaced);
+    let former =
+        own.iter().copied().filter(|b| listing.history.relation(b) == Relation::JustReplaced);
     for line in Line::all(former) {
         let last = line.last();
         // Earlier releases didn't record their rules, but these machines had the same inventory.

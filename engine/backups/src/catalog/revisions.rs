@@ -30,10 +30,7 @@ impl RevisionRecord {
     /// None if the snapshot's keys can't be read.
     pub(crate) fn read(snapshot: &File) -> Option<Self> {
         let history = KeyHistory::of_source(snapshot.try_clone().ok()?).ok()?;
-        Some(Self {
-            format: Format::BACKUP_REVISIONS.newest,
-            oldest: history.oldest_revision(),
-        })
+        Some(Self { format: Format::BACKUP_REVISIONS.newest, oldest: history.oldest_revision() })
     }
 }
 
@@ -94,16 +91,10 @@ impl MissingRevision {
 impl fmt::Display for MissingRevision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let revision = self.revision;
-        write!(
-            f,
-            "no backup of the current timeline has revision {revision}"
-        )?;
+        write!(f, "no backup of the current timeline has revision {revision}")?;
         for (side, nearest) in [("before", &self.before), ("after", &self.after)] {
             if let Some(Nearest { revision, taken_at }) = nearest {
-                write!(
-                    f,
-                    "; the nearest one {side} it is {revision}, backed up at {taken_at}"
-                )?;
+                write!(f, "; the nearest one {side} it is {revision}, backed up at {taken_at}")?;
             }
         }
         for Unusable { id, why, .. } in &self.unusable {
@@ -188,27 +179,16 @@ impl Backups {
         missing.unusable.extend(unread.cloned());
         let has_it = |backup: &&Backup| {
             reaches(backup)
-                && backup
-                    .manifest
-                    .oldest_revision()
-                    .is_some_and(|oldest| oldest <= revision)
+                && backup.manifest.oldest_revision().is_some_and(|oldest| oldest <= revision)
                 && timeline.iter().all(|own| own.id != backup.id)
         };
-        missing.elsewhere = listing
-            .backups
-            .iter()
-            .find(has_it)
-            .map(|backup| backup.id.clone());
+        missing.elsewhere = listing.backups.iter().find(has_it).map(|backup| backup.id.clone());
         Err(BackupError::MissingRevision(Box::new(missing)))
     }
 
     /// A backup is only read if it may have the revision.
     fn oldest_if_intact(&self, backup: &Backup, revision: i64) -> Result<i64, BackupError> {
-        if backup
-            .manifest
-            .oldest_revision()
-            .is_none_or(|oldest| oldest <= revision)
-        {
+        if backup.manifest.oldest_revision().is_none_or(|oldest| oldest <= revision) {
             backup.verify(self.keys())?;
         }
         self.oldest_revision(backup)
@@ -230,10 +210,7 @@ fn current_timeline(listing: &Listing) -> Vec<&Backup> {
     let Some(newest) = listing.backups.first() else {
         return Vec::new();
     };
-    let mut timelines = listing
-        .timelines()
-        .into_iter()
-        .map(|timeline| timeline.backups);
+    let mut timelines = listing.timelines().into_iter().map(|timeline| timeline.backups);
     let current = timelines.find(|backups| backups.iter().any(|backup| backup.id == newest.id));
     current.unwrap_or_default()
 }

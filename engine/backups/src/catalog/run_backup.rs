@@ -22,10 +22,7 @@ impl RunBackup {
     /// None if this is any other path.
     pub fn parse(path: &Path) -> Option<Self> {
         let PendingBackup { store, run } = PendingBackup::parse(path)?;
-        Some(Self {
-            store: Store::new(store),
-            run: run.to_owned(),
-        })
+        Some(Self { store: Store::new(store), run: run.to_owned() })
     }
 
     pub fn path(&self) -> PathBuf {
@@ -66,11 +63,7 @@ impl RunBackup {
         let signers = Signers::load(keys)?;
         let names = Names::new(&keys.memory.prefixes(&self.store)?);
         let newest = names.newest(self.store.width());
-        let others = names
-            .all()
-            .iter()
-            .map(String::as_str)
-            .filter(|id| !newest.contains(id));
+        let others = names.all().iter().map(String::as_str).filter(|id| !newest.contains(id));
         // A run that was interrupted while it saved one may have saved another.
         for id in newest.iter().rev().copied().chain(others.take(older)) {
             match Backup::read(&self.store, id, keys, signers.as_ref()) {

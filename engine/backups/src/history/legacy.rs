@@ -19,9 +19,7 @@ const UNPACKED_BYTES: u64 = 64 << 20;
 pub(super) fn add_by_address<'a>(lines: &mut Vec<Line<'a>>, old: Vec<&'a Backup>) {
     for backup in old.into_iter().rev() {
         let old = &backup.manifest;
-        let by_id = lines
-            .iter()
-            .position(|line| line.has(|m| m.cluster_id == old.cluster_id));
+        let by_id = lines.iter().position(|line| line.has(|m| m.cluster_id == old.cluster_id));
         let by_address = || {
             lines
                 .iter()
@@ -48,10 +46,7 @@ pub(super) fn contradicts(later: &Manifest, earlier: &Manifest) -> bool {
 
 /// Without notes, only the run's id shows what a backup is for.
 pub(crate) fn is_of_key_restore(manifest: &Manifest) -> bool {
-    manifest
-        .run
-        .rsplit_once('-')
-        .is_some_and(|(start, _random)| start.ends_with(KEY_RESTORE_MARK))
+    manifest.run.rsplit_once('-').is_some_and(|(start, _random)| start.ends_with(KEY_RESTORE_MARK))
 }
 
 impl Backups {

@@ -27,9 +27,8 @@ impl<'a> Line<'a> {
     pub(crate) fn all(backups: impl Iterator<Item = &'a Backup>) -> Vec<Self> {
         let mut backups: Vec<_> = backups.collect();
         backups.sort_by_cached_key(|backup| backup.manifest.position());
-        let (old, named): (Vec<_>, Vec<_>) = backups
-            .into_iter()
-            .partition(|b| b.manifest.machines.is_empty());
+        let (old, named): (Vec<_>, Vec<_>) =
+            backups.into_iter().partition(|b| b.manifest.machines.is_empty());
         let mut lines: Vec<Self> = Vec::new();
         for backup in named {
             let new = &backup.manifest;
@@ -43,8 +42,7 @@ impl<'a> Line<'a> {
             let mut line = found.map(|at| lines.remove(at)).unwrap_or_default();
             // A host that didn't answer is still a member. A job lists several addresses for one host.
             let lacks_machines = new.node.is_none() && new.machines.len() < new.hosts.len();
-            line.machines
-                .retain(|machine| lacks_machines && !new.machines.contains(machine));
+            line.machines.retain(|machine| lacks_machines && !new.machines.contains(machine));
             if new.node.is_some() {
                 line.of_node_job = Some(new);
             }
@@ -54,8 +52,7 @@ impl<'a> Line<'a> {
         }
         legacy::add_by_address(&mut lines, old);
         for line in &mut lines {
-            line.backups
-                .sort_by_cached_key(|b| Reverse((b.manifest.position(), &b.id)));
+            line.backups.sort_by_cached_key(|b| Reverse((b.manifest.position(), &b.id)));
         }
         lines.sort_by_key(|line| Reverse(line.last().position()));
         lines
@@ -64,9 +61,7 @@ impl<'a> Line<'a> {
     /// The last of these lines that a backup joins because of its machines.
     pub(super) fn position_by_machines(lines: &[Self], new: &Manifest) -> Option<usize> {
         let has_machine = |line: &Self| shares(&line.machines, &new.machines);
-        let here = lines
-            .iter()
-            .rposition(|line| has_machine(line) && !line.has_job_elsewhere(new));
+        let here = lines.iter().rposition(|line| has_machine(line) && !line.has_job_elsewhere(new));
         if here.is_some() || new.node.is_some() {
             return here;
         }
@@ -77,8 +72,7 @@ impl<'a> Line<'a> {
     /// A cloned VM may keep its machine's digest, and its job has the original's inventory. Then only
     /// the addresses differ.
     pub(super) fn has_job_elsewhere(&self, new: &Manifest) -> bool {
-        self.of_node_job
-            .is_some_and(|last| !shares(&last.hosts, &new.hosts))
+        self.of_node_job.is_some_and(|last| !shares(&last.hosts, &new.hosts))
     }
 
     pub(super) fn last_of_node_job(&self) -> Option<(&'a Manifest, &'a NodeRecord)> {
@@ -87,10 +81,7 @@ impl<'a> Line<'a> {
     }
 
     pub(super) fn without_machines(backup: &'a Backup) -> Self {
-        Self {
-            backups: vec![backup],
-            ..Self::default()
-        }
+        Self { backups: vec![backup], ..Self::default() }
     }
 
     pub fn last(&self) -> &'a Manifest {
@@ -104,11 +95,7 @@ impl<'a> Line<'a> {
     /// The manifests that name no former member.
     pub fn current(&self) -> impl Iterator<Item = &Manifest> {
         let all = self.backups.iter().map(|backup| &backup.manifest);
-        all.filter(|m| {
-            m.machines
-                .iter()
-                .all(|machine| self.machines.contains(machine))
-        })
+        all.filter(|m| m.machines.iter().all(|machine| self.machines.contains(machine)))
     }
 
     /// `all` starts with the newest.
@@ -146,10 +133,7 @@ impl<'a> Line<'a> {
         // the next one begin a timeline, although nothing broke.
         let starts = self.backups.iter().flat_map(|Backup { manifest, .. }| {
             let started = manifest.timeline.as_ref().map(|record| record.started);
-            let unbroken = manifest
-                .notes
-                .as_ref()
-                .and_then(|notes| notes.unbroken_since);
+            let unbroken = manifest.notes.as_ref().and_then(|notes| notes.unbroken_since);
             started.into_iter().chain(unbroken)
         });
         starts.fold(self.first().position(), i64::min)

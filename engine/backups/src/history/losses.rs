@@ -52,10 +52,8 @@ impl Backups {
         if new.lost_backups().is_empty() {
             return Vec::new();
         }
-        let listing = self
-            .names()
-            .and_then(|names| self.recent(&names, Purpose::Adding))
-            .unwrap_or_default();
+        let listing =
+            self.names().and_then(|names| self.recent(&names, Purpose::Adding)).unwrap_or_default();
         let mut manifests = listing.backups.iter().map(|backup| &backup.manifest);
         let reported = manifests.find(|old| {
             let is_routine = old.notes.as_ref().is_none_or(|it| it.purpose.is_routine());

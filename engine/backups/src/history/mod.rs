@@ -119,22 +119,17 @@ impl History {
             ..Self::default()
         };
         if let LineChoice::Undecided(fitting) = choice {
-            history.choices = fitting
-                .iter()
-                .map(|line| (line.last().id(), line.last().hosts.clone()))
-                .collect();
+            history.choices =
+                fitting.iter().map(|line| (line.last().id(), line.last().hosts.clone())).collect();
         }
-        let (own, others): (Vec<_>, Vec<_>) = backups
-            .iter()
-            .partition(|backup| history.relation(backup) <= Relation::Inherited);
+        let (own, others): (Vec<_>, Vec<_>) =
+            backups.iter().partition(|backup| history.relation(backup) <= Relation::Inherited);
         history.find_losses(&Timeline::split(&own, |_, _| false));
         history.intruder =
             intruder(if own.is_empty() { &others } else { &own }, cluster, store).cloned();
         if store.is_signed {
             for backup in identity.planted(&own) {
-                history
-                    .ownership
-                    .insert(backup.id.clone(), Ownership::SignedForOtherCluster);
+                history.ownership.insert(backup.id.clone(), Ownership::SignedForOtherCluster);
                 history.has_strangers = true;
             }
         }
@@ -165,13 +160,8 @@ impl History {
                 && gap.is_some_and(|gap| gap.needs_consent && !gap.is_unknown());
             lacks_writes || self.losses(&new.id).any(|id| *id == earlier.id)
         };
-        let related = backups
-            .iter()
-            .rev()
-            .filter(|b| self.relation(b) <= Relation::MaybeEarlier);
-        related
-            .filter(has_lost)
-            .max_by_key(|earlier| earlier.manifest.revision)
+        let related = backups.iter().rev().filter(|b| self.relation(b) <= Relation::MaybeEarlier);
+        related.filter(has_lost).max_by_key(|earlier| earlier.manifest.revision)
     }
 
     /// A loss holds for all later backups, until a run restores the cluster.
@@ -219,16 +209,11 @@ fn intruder<'a>(
         return None;
     }
     // Hosts can be replaced one after the other, so only the newest backup has to share one.
-    manifests()
-        .next()
-        .filter(|newest| !cluster.has_host_of(newest))
+    manifests().next().filter(|newest| !cluster.has_host_of(newest))
 }
 
 fn has_name(manifest: &Manifest, cluster: &Cluster, store: StoreKind) -> bool {
-    let is_noted = manifest
-        .notes
-        .as_ref()
-        .is_some_and(|notes| notes.name == cluster.name);
+    let is_noted = manifest.notes.as_ref().is_some_and(|notes| notes.name == cluster.name);
     // A manifest says `etcd` until the inventory sets the name that the cluster already had.
     let was_unnamed =
         manifest.cluster == "etcd" && store.is_named && cluster.has_inventory_of(manifest);

@@ -69,10 +69,7 @@ pub struct KnownMembers {
 impl KnownMembers {
     fn new(roster: &Roster, more_urls: &[String]) -> Self {
         let urls = roster.members.iter().flat_map(|member| &member.client_urls);
-        Self {
-            roster: roster.clone(),
-            client_urls: urls.chain(more_urls).cloned().collect(),
-        }
+        Self { roster: roster.clone(), client_urls: urls.chain(more_urls).cloned().collect() }
     }
 }
 
@@ -131,10 +128,7 @@ impl StoredJobs {
     }
 
     fn mark(&self, name: &str) -> Option<JobMark> {
-        Some(JobMark {
-            name: name.to_owned(),
-            created: *self.0.get(name)?,
-        })
+        Some(JobMark { name: name.to_owned(), created: *self.0.get(name)? })
     }
 
     fn has_job_of(&self, earlier: &Manifest) -> bool {
@@ -193,10 +187,7 @@ impl NodeJob {
         // On a new node, only the other members' machines show which backups are the cluster's.
         let keys = backups.keys().clone();
         keys.memory.set_machines(manifest.machines.clone());
-        let cluster = Cluster {
-            hosts: manifest.hosts.clone(),
-            ..backups.cluster().clone()
-        };
+        let cluster = Cluster { hosts: manifest.hosts.clone(), ..backups.cluster().clone() };
         Backups::new(backups.store().clone(), cluster, keys).add(snapshot, manifest)
     }
 
@@ -210,10 +201,7 @@ impl NodeJob {
         lines: &[Line<'_>],
     ) {
         let own = self.own_member(new, listed);
-        let mut roster = Roster {
-            cluster_id: new.cluster_id.clone(),
-            members: vec![own.clone()],
-        };
+        let mut roster = Roster { cluster_id: new.cluster_id.clone(), members: vec![own.clone()] };
 
         let mut earlier = Vec::new();
         for line in lines {

@@ -85,18 +85,9 @@ impl Identity<'_> {
     pub fn choose_line<'l, 'a>(self, lines: &'l [Line<'a>]) -> LineChoice<'l, 'a> {
         use LineReason::{NoRival, SameAddresses, SameInventory, SameInventoryPath, SameMachines};
         let mut left: Vec<_> = lines.iter().collect();
-        for rule in [
-            SameMachines,
-            SameAddresses,
-            NoRival,
-            SameInventory,
-            SameInventoryPath,
-        ] {
-            let fitting: Vec<_> = left
-                .iter()
-                .copied()
-                .filter(|line| self.fits(rule, line, &left, lines))
-                .collect();
+        for rule in [SameMachines, SameAddresses, NoRival, SameInventory, SameInventoryPath] {
+            let fitting: Vec<_> =
+                left.iter().copied().filter(|line| self.fits(rule, line, &left, lines)).collect();
             match fitting[..] {
                 [] => {}
                 [only] => return LineChoice::Own(only, rule),
@@ -111,10 +102,7 @@ impl Identity<'_> {
     }
 
     fn fits(self, rule: LineReason, line: &Line<'_>, left: &[&Line<'_>], all: &[Line<'_>]) -> bool {
-        let is_at_address = || {
-            line.current()
-                .any(|manifest| self.cluster.has_host_of(manifest))
-        };
+        let is_at_address = || line.current().any(|manifest| self.cluster.has_host_of(manifest));
         // A line that follows another also inherits its inventory.
         let family = || line.with_predecessors(all).into_iter();
         match rule {
@@ -158,13 +146,10 @@ impl Identity<'_> {
     ) -> BTreeMap<String, Ownership> {
         let every = lines.iter().flat_map(|line| &line.backups);
         let LineChoice::Own(own, reason) = *choice else {
-            return every
-                .map(|backup| (backup.id.clone(), Ownership::Undecided))
-                .collect();
+            return every.map(|backup| (backup.id.clone(), Ownership::Undecided)).collect();
         };
-        let mut all: BTreeMap<_, _> = every
-            .map(|backup| (backup.id.clone(), Ownership::OtherMachines))
-            .collect();
+        let mut all: BTreeMap<_, _> =
+            every.map(|backup| (backup.id.clone(), Ownership::OtherMachines)).collect();
         // Someone may have deployed an empty cluster on new hosts, instead of restoring this one.
         for last in lines.iter().map(Line::last) {
             if own.starts_after(last) && self.cluster.has_inventory_of(last) {
@@ -181,11 +166,8 @@ impl Identity<'_> {
     /// The newest comes first.
     fn judge_own_line(self, own: &Line<'_>, reason: LineReason) -> Vec<(String, Ownership)> {
         let here = at_addresses(own, &self.cluster.hosts);
-        let newest_here = own
-            .backups
-            .iter()
-            .position(|backup| here.contains(&*backup.id))
-            .unwrap_or(0);
+        let newest_here =
+            own.backups.iter().position(|backup| here.contains(&*backup.id)).unwrap_or(0);
         let own_timeline = own.backups[newest_here].manifest.timeline_id();
         let are_hosts_new = matches!(self.machines, Machines::Known(_))
             && !own.machines.is_empty()
@@ -193,11 +175,7 @@ impl Identity<'_> {
         let judge = |index: usize, Backup { id, manifest, .. }: &Backup| {
             if here.contains(&**id) {
                 // New hosts may be a drill, which must not prune the backups of production.
-                return if are_hosts_new {
-                    Ownership::HostsAreNew
-                } else {
-                    Ownership::Own(reason)
-                };
+                return if are_hosts_new { Ownership::HostsAreNew } else { Ownership::Own(reason) };
             }
             // A cloned VM has the same machine, but takes later backups with another inventory.
             let has_other_inventory =
@@ -265,11 +243,7 @@ fn judge_predecessors(
         } else {
             Ownership::Predecessor
         };
-        all.extend(
-            line.backups
-                .iter()
-                .map(|backup| (backup.id.clone(), ownership)),
-        );
+        all.extend(line.backups.iter().map(|backup| (backup.id.clone(), ownership)));
     }
     all
 }
@@ -280,11 +254,7 @@ fn at_addresses<'a>(line: &Line<'a>, hosts: &[String]) -> BTreeSet<&'a str> {
     let mut known: BTreeSet<&str> = hosts.iter().map(String::as_str).collect();
     let mut own = BTreeSet::new();
     for Backup { id, manifest, .. } in &line.backups {
-        let marks = manifest
-            .hosts
-            .iter()
-            .map(String::as_str)
-            .chain(manifest.timeline_id());
+        let marks = manifest.hosts.iter().map(String::as_str).chain(manifest.timeline_id());
         if manifest.hosts.is_empty() || marks.clone().any(|mark| known.contains(mark)) {
             known.extend(marks);
             own.insert(id.as_str());

@@ -77,16 +77,10 @@ impl Listing {
             .chain(of_job)
             .max_by_key(|b| b.manifest.position())?;
         let old = &last.manifest;
-        let has_keys = old
-            .timeline
-            .as_ref()
-            .is_some_and(|record| record.witnesses.has_keys());
+        let has_keys = old.timeline.as_ref().is_some_and(|record| record.witnesses.has_keys());
         // A job has compared the keys before it listed any other machine than its own.
         let may_be_renamed = has_keys && new.node.is_none();
-        let timeline = self
-            .timelines()
-            .into_iter()
-            .find(|timeline| timeline.last().id == last.id);
+        let timeline = self.timelines().into_iter().find(|timeline| timeline.last().id == last.id);
         let lost: BTreeSet<_> = self.history.losses(&last.id).cloned().collect();
         let newest_lost = self.backups.iter().find(|b| lost.contains(&b.id));
         Some(Predecessor {
@@ -109,10 +103,7 @@ fn of_clones<'a>(mut lines: Vec<Line<'a>>, new: &Manifest) -> BTreeSet<&'a Strin
         lines.remove(own);
     }
     let others = lines.into_iter().filter(|line| line.has_job_elsewhere(new));
-    others
-        .flat_map(|line| line.backups)
-        .map(|backup| &backup.id)
-        .collect()
+    others.flat_map(|line| line.backups).map(|backup| &backup.id).collect()
 }
 
 pub(crate) type Decided = (TimelineRecord, BackupNotes, Option<ContentRecord>);
@@ -135,16 +126,10 @@ pub(crate) fn decide(
     is_encrypted: bool,
 ) -> Option<Decided> {
     let before = before.filter(|before| !new.is_restored_since(&before.manifest));
-    let earlier = before
-        .as_ref()
-        .and_then(|before| before.manifest.timeline.as_ref());
+    let earlier = before.as_ref().and_then(|before| before.manifest.timeline.as_ref());
     let history = KeyHistory::of_source(snapshot).ok()?;
-    let (witnesses, found) = Witnesses::read(
-        &history,
-        earlier.map(|record| &record.witnesses),
-        is_encrypted,
-    )
-    .ok()?;
+    let (witnesses, found) =
+        Witnesses::read(&history, earlier.map(|record| &record.witnesses), is_encrypted).ok()?;
     let mut record = TimelineRecord {
         format: Format::TIMELINE.newest,
         id: name_after(new),
@@ -168,9 +153,7 @@ pub(crate) fn decide(
             Continuity::Unproven | Continuity::Suspect if has_earlier_job => Continuity::Shown,
             found => found,
         },
-        has_changed_records: content
-            .as_ref()
-            .is_some_and(|content| content.differs_from.is_some()),
+        has_changed_records: content.as_ref().is_some_and(|content| content.differs_from.is_some()),
         has_lower_revision: new.revision < before.manifest.revision,
         may_continue: before.may_continue,
         uptime: uptime(running_since, &before.manifest, new),

@@ -29,9 +29,7 @@ impl MemberMachine {
     fn advertised_hosts(&self) -> Vec<String> {
         let urls = self.client_urls.iter();
         let urls = urls.filter_map(|url| EndpointUrl::parse(url));
-        urls.filter(|url| !url.is_loopback())
-            .map(|url| url.host)
-            .collect()
+        urls.filter(|url| !url.is_loopback()).map(|url| url.host).collect()
     }
 
     pub fn addresses(&self) -> Vec<String> {
@@ -92,10 +90,7 @@ impl Roster {
 
             let id = format!("{:x}", member.id);
             match self.members.iter_mut().find(|newer| newer.id == id) {
-                None => self.members.push(MemberMachine {
-                    id,
-                    ..known.clone()
-                }),
+                None => self.members.push(MemberMachine { id, ..known.clone() }),
                 Some(newer) if newer.is_in_place_of(known) => {
                     newer.hosts.extend(known.hosts.iter().cloned());
                     newer.hosts.sort();
@@ -123,10 +118,8 @@ mod tests {
 
     #[test]
     fn whose_roster_it_is() {
-        let roster = Roster {
-            cluster_id: "c1".to_owned(),
-            members: vec![member("1", "m1", "here")],
-        };
+        let roster =
+            Roster { cluster_id: "c1".to_owned(), members: vec![member("1", "m1", "here")] };
         #[rustfmt::skip]
         let cases = [
             ("the same node",                "c1", member("1", "m1", "here"),  Kinship::Listed),

@@ -97,15 +97,8 @@ mod tests {
                 uptime,
             };
             assert_eq!(facts.decide(), expected, "{situation}");
-            let corrupt = SuccessionFacts {
-                has_changed_records: true,
-                ..facts
-            };
-            assert_ne!(
-                corrupt.decide(),
-                Continues,
-                "{situation}, with a changed value"
-            );
+            let corrupt = SuccessionFacts { has_changed_records: true, ..facts };
+            assert_ne!(corrupt.decide(), Continues, "{situation}, with a changed value");
         }
     }
 }

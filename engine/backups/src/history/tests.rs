@@ -32,16 +32,9 @@ fn backup(line: &str) -> Backup {
     Backup {
         id: manifest.id(),
         path: "".into(),
-        stored: StoredFile {
-            size: 0,
-            sha256: String::new(),
-            recipients: Vec::new(),
-        },
+        stored: StoredFile { size: 0, sha256: String::new(), recipients: Vec::new() },
         signer: None,
-        link: ManifestLink {
-            id: manifest.id(),
-            sha256: String::new(),
-        },
+        link: ManifestLink { id: manifest.id(), sha256: String::new() },
         manifest,
     }
 }
@@ -94,24 +87,13 @@ fn which_backups_are_the_clusters() {
         inventory: Some("/prod".to_owned()),
         ..Cluster::default()
     };
-    let store = StoreKind {
-        is_named: false,
-        is_signed: false,
-    };
+    let store = StoreKind { is_named: false, is_signed: false };
     for (situation, machine, expected) in cases {
-        let backups: Vec<_> = expected
-            .iter()
-            .rev()
-            .map(|(line, _)| backup(line))
-            .collect();
+        let backups: Vec<_> = expected.iter().rev().map(|(line, _)| backup(line)).collect();
         let machines = machine.map(|machine| vec![machine.to_owned()]);
         let history = History::new(&backups, &cluster, machines.as_deref(), store);
         for (line, ownership) in expected {
-            assert_eq!(
-                history.ownership[&backup(line).id],
-                *ownership,
-                "{situation}: {line}"
-            );
+            assert_eq!(history.ownership[&backup(line).id], *ownership, "{situation}: {line}");
         }
     }
 }

@@ -62,17 +62,11 @@ impl<'a> Timeline<'a> {
                 started: i64::MAX,
                 unbroken_since: i64::MAX,
             });
-            let unbroken_since = earlier
-                .notes
-                .as_ref()
-                .and_then(|notes| notes.unbroken_since);
-            let started = earlier
-                .timeline
-                .as_ref()
-                .map_or(earlier.position(), |record| record.started);
-            timeline.unbroken_since = timeline
-                .unbroken_since
-                .min(unbroken_since.unwrap_or(i64::MAX));
+            let unbroken_since = earlier.notes.as_ref().and_then(|notes| notes.unbroken_since);
+            let started =
+                earlier.timeline.as_ref().map_or(earlier.position(), |record| record.started);
+            timeline.unbroken_since =
+                timeline.unbroken_since.min(unbroken_since.unwrap_or(i64::MAX));
             timeline.started = timeline.started.min(started).min(timeline.unbroken_since);
             timeline.backups.push(backup);
             all.push(timeline);
@@ -82,20 +76,14 @@ impl<'a> Timeline<'a> {
 
     /// Since when it is known to be unbroken. Without timelines, rising revisions don't show that.
     pub(super) fn proven_since(&self) -> i64 {
-        let recorded = self
-            .backups
-            .iter()
-            .filter_map(|b| Some(b.manifest.timeline.as_ref()?.started));
-        recorded.fold(
-            self.unbroken_since.min(self.last().manifest.position()),
-            i64::min,
-        )
+        let recorded =
+            self.backups.iter().filter_map(|b| Some(b.manifest.timeline.as_ref()?.started));
+        recorded.fold(self.unbroken_since.min(self.last().manifest.position()), i64::min)
     }
 
     pub fn id(&self) -> String {
         let last = &self.last().manifest;
-        last.timeline_id()
-            .map_or_else(|| name_after(last), str::to_owned)
+        last.timeline_id().map_or_else(|| name_after(last), str::to_owned)
     }
 
     pub fn last(&self) -> &'a Backup {
@@ -112,9 +100,6 @@ impl Listing {
     /// The timelines of all clusters in the store.
     pub fn timelines(&self) -> Vec<Timeline<'_>> {
         let lines = Line::all(self.backups.iter().chain(&self.others));
-        lines
-            .iter()
-            .flat_map(|line| Timeline::split(&line.backups, |_, _| false))
-            .collect()
+        lines.iter().flat_map(|line| Timeline::split(&line.backups, |_, _| false)).collect()
     }
 }

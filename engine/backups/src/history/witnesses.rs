@@ -69,41 +69,32 @@ impl Witnesses {
         is_encrypted: bool,
     ) -> Result<(Self, Continuity), ReadError> {
         let (mut newest, mut check) = (Newest::default(), earlier.map(Check::new));
-        history.for_each(
-            history.revision(),
-            |KeyEvent {
-                 key, revision, put, ..
-             }| {
-                if !key.starts_with(PROBE_PREFIX.as_bytes()) {
-                    let hash = Sha256::digest(key);
-                    let (key, record) = (
-                        u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]),
-                        Record { revision, put },
-                    );
-                    newest.add(key, record);
-                    check.iter_mut().for_each(|check| check.add(key, record));
-                }
-            },
-        )?;
+        history.for_each(history.revision(), |KeyEvent { key, revision, put, .. }| {
+            if !key.starts_with(PROBE_PREFIX.as_bytes()) {
+                let hash = Sha256::digest(key);
+                let (key, record) = (
+                    u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]),
+                    Record { revision, put },
+                );
+                newest.add(key, record);
+                check.iter_mut().for_each(|check| check.add(key, record));
+            }
+        })?;
         // Manifests aren't encrypted, and a longer hash would confirm a guessed password.
         let digits = if is_encrypted { 2 } else { 8 };
         let created = newest.created.into_iter().rev().take(COUNT);
-        let records = created
-            .map(|((_, key), record)| (key, record))
-            .chain(newest.written);
+        let records = created.map(|((_, key), record)| (key, record)).chain(newest.written);
         let records: BTreeMap<_, _> = records.collect();
-        let keys = records
-            .into_iter()
-            .map(|(key, record)| Ok((key, record.witness(history, digits)?)));
+        let keys =
+            records.into_iter().map(|(key, record)| Ok((key, record.witness(history, digits)?)));
         let own = Self {
             revision: history.revision(),
             index: history.tail(PROBE_PREFIX.as_bytes())?.consistent_index,
             complete_after: newest.forgotten.max(history.oldest_revision()),
             keys: keys.collect::<Result<_, ReadError>>()?,
         };
-        let continues = check.map_or(Ok(Continuity::Unproven), |check| {
-            check.result(&own, history)
-        })?;
+        let continues =
+            check.map_or(Ok(Continuity::Unproven), |check| check.result(&own, history))?;
         Ok((own, continues))
     }
 
@@ -180,26 +171,15 @@ struct Check<'a> {
 
 impl<'a> Check<'a> {
     fn new(earlier: &'a Witnesses) -> Self {
-        Self {
-            earlier,
-            found: HashMap::new(),
-            has_other_write: false,
-        }
+        Self { earlier, found: HashMap::new(), has_other_write: false }
     }
 
     fn add(&mut self, key: u32, record: Record) {
-        let Witnesses {
-            revision,
-            complete_after,
-            keys,
-            ..
-        } = self.earlier;
+        let Witnesses { revision, complete_after, keys, .. } = self.earlier;
         if keys.iter().all(|(known, _)| *known != key) {
             let is_covered = |at: i64| *complete_after < at && at <= *revision;
             self.has_other_write |= is_covered(record.revision)
-                || record
-                    .put
-                    .is_some_and(|put| is_covered(put.create_revision));
+                || record.put.is_some_and(|put| is_covered(put.create_revision));
         } else if record.revision <= *revision || !self.found.contains_key(&key) {
             self.found.insert(key, record);
         }

@@ -30,8 +30,7 @@ impl<R: Read> Read for Limited<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.stream.read(buffer)?;
         let left = self.left.get().checked_sub(count as u64);
-        self.left
-            .set(left.ok_or_else(|| io::Error::other(self.why))?);
+        self.left.set(left.ok_or_else(|| io::Error::other(self.why))?);
         Ok(count)
     }
 }
@@ -77,10 +76,7 @@ pub(super) fn read_zip(file: File, visit: &mut Visitor<'_>) -> io::Result<()> {
         }
         let entry = archive.get_entry(record.wayfinder()).map_err(damaged)?;
         let content = if record.flags().is_encrypted() {
-            Err(io::Error::new(
-                io::ErrorKind::Unsupported,
-                "it has a password, so unzip it first",
-            ))
+            Err(io::Error::new(io::ErrorKind::Unsupported, "it has a password, so unzip it first"))
         } else {
             zip_decoder(record.compression_method(), entry.reader())
         };

@@ -25,11 +25,7 @@ pub enum SearchError {
         unread: usize,
     },
     #[error("`{}` holds no snapshot: {}", shown(path), contents(examples, *files))]
-    NoSnapshot {
-        path: PathBuf,
-        files: usize,
-        examples: Vec<PathBuf>,
-    },
+    NoSnapshot { path: PathBuf, files: usize, examples: Vec<PathBuf> },
     #[error("there is no snapshot `{}`", shown(.0))]
     Missing(PathBuf),
     #[error("`{}` isn't a valid snapshot: it is {what}", shown(path))]
@@ -76,10 +72,7 @@ fn table(candidates: &[Candidate], unread: usize) -> String {
 }
 
 fn contents(examples: &[PathBuf], files: usize) -> String {
-    let names: Vec<_> = examples
-        .iter()
-        .map(|name| format!("`{}`", shown(name)))
-        .collect();
+    let names: Vec<_> = examples.iter().map(|name| format!("`{}`", shown(name))).collect();
     match files - names.len() {
         _ if files == 0 => "it has no files".to_owned(),
         0 => format!("it has only {}", names.join(", ")),

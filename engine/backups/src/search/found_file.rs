@@ -42,30 +42,19 @@ pub fn read_start(tree: &Arc<dyn FileTree>, file: &TreeFile) -> FileContent {
 /// the path in the result.
 pub fn read_whole(tree: &Arc<dyn FileTree>, file: &TreeFile, keys: &BackupKeys) -> FileContent {
     let fetched: Arc<dyn FileTree> = match tree.open(&file.path) {
-        Ok(copy) => Arc::new(FetchedFile {
-            file: file.clone(),
-            copy,
-        }),
+        Ok(copy) => Arc::new(FetchedFile { file: file.clone(), copy }),
         Err(error) => return FileContent::Unreadable(error.to_string()),
     };
     let mut path = file.path.clone();
     let mut found = PlainSnapshot::find(&path, &fetched, keys);
     if let Err(BackupError::Search(SearchError::Several { candidates, .. })) = &found
-        && let Some(newest) = candidates
-            .iter()
-            .rev()
-            .max_by_key(|one| one.revision.as_ref().ok())
+        && let Some(newest) = candidates.iter().rev().max_by_key(|one| one.revision.as_ref().ok())
     {
         path.clone_from(&newest.path);
         found = PlainSnapshot::find(&path, &fetched, keys);
     }
     match found {
-        Ok(plain) => describe(
-            &path,
-            KeyHistory::open(plain.path()),
-            file.size,
-            Some(&plain),
-        ),
+        Ok(plain) => describe(&path, KeyHistory::open(plain.path()), file.size, Some(&plain)),
         Err(BackupError::Search(SearchError::Sealed { what, .. })) => {
             FileContent::Unreadable(format!("it holds {what}"))
         }
@@ -114,11 +103,7 @@ fn describe(
         }
         None => {}
     }
-    FileContent::Snapshot {
-        path: path.display().to_string(),
-        database,
-        is_whole: whole.is_some(),
-    }
+    FileContent::Snapshot { path: path.display().to_string(), database, is_whole: whole.is_some() }
 }
 
 /// A tree of one file, whose copy is on this machine.
@@ -134,12 +119,7 @@ impl FileTree for FetchedFile {
 
     fn block(&self, _: &Path, number: u64) -> io::Result<Vec<u8>> {
         let start = number * TREE_BLOCK_SIZE;
-        let size = self
-            .copy
-            .metadata()?
-            .len()
-            .saturating_sub(start)
-            .min(TREE_BLOCK_SIZE);
+        let size = self.copy.metadata()?.len().saturating_sub(start).min(TREE_BLOCK_SIZE);
         let mut block = vec![0; size as usize];
         self.copy.read_exact_at(&mut block, start)?;
         Ok(block)

@@ -83,15 +83,9 @@ impl<'a> Search<'a> {
         tree: &Arc<dyn FileTree>,
     ) -> Result<PlainSnapshot, BackupError> {
         let path = self.wanted.to_owned();
-        let mut files = tree
-            .list(&path)
-            .map_err(|error| BackupError::source(&path, error))?;
+        let mut files = tree.list(&path).map_err(|error| BackupError::source(&path, error))?;
         if files.len() > MAX_TREE_FILES {
-            return Err(SearchError::TooManyFiles {
-                path,
-                limit: MAX_TREE_FILES,
-            }
-            .into());
+            return Err(SearchError::TooManyFiles { path, limit: MAX_TREE_FILES }.into());
         }
         files.sort_by_cached_key(|file| Reverse((file.modified_s, file.path.clone())));
         for file in &files {
@@ -102,9 +96,8 @@ impl<'a> Search<'a> {
             }
         }
         if let ([only], None) = (self.candidates.as_slice(), &self.only) {
-            let file = tree
-                .open(&only.path)
-                .map_err(|error| BackupError::source(&only.path, error))?;
+            let file =
+                tree.open(&only.path).map_err(|error| BackupError::source(&only.path, error))?;
             let content = Content::decode(file, &only.path, self.keys)?;
             self.only = Some(PlainSnapshot::copy(content, &only.path));
         }
@@ -145,16 +138,8 @@ impl<'a> Search<'a> {
                 only.passed_over = sealed;
                 return Ok(only);
             }
-            None if !candidates.is_empty() => SearchError::Several {
-                path,
-                candidates,
-                unread,
-            },
-            None if exists || files > 0 => SearchError::NoSnapshot {
-                path,
-                files,
-                examples,
-            },
+            None if !candidates.is_empty() => SearchError::Several { path, candidates, unread },
+            None if exists || files > 0 => SearchError::NoSnapshot { path, files, examples },
             None => SearchError::Missing(path),
         }))
     }
@@ -175,11 +160,8 @@ impl<'a> Search<'a> {
                 self.visit(path, modified, Content::decode(stored, path, self.keys)?, 0)
             }
             Kind::Database if path.starts_with(self.wanted) => {
-                let (tree, file, blocks) = (
-                    Arc::clone(tree),
-                    file.clone(),
-                    Mutex::new([(0, head)].into()),
-                );
+                let (tree, file, blocks) =
+                    (Arc::clone(tree), file.clone(), Mutex::new([(0, head)].into()));
                 let history = KeyHistory::of_source(LazyFile { tree, file, blocks });
                 self.add(path, modified, revision(&history), None);
                 Ok(())
@@ -197,10 +179,7 @@ impl<'a> Search<'a> {
         content: Content<'_>,
         depth: usize,
     ) -> Result<(), BackupError> {
-        let (left, why) = (
-            &*Rc::clone(&self.bytes_left),
-            "it unpacks to more than 256 GiB",
-        );
+        let (left, why) = (&*Rc::clone(&self.bytes_left), "it unpacks to more than 256 GiB");
         let content = content.map(|stream| Limited { stream, left, why });
         match content.kind {
             Kind::Tar => self.visit_archive(path, depth, |visit| read_tar(content.stream, visit)),
@@ -231,9 +210,7 @@ impl<'a> Search<'a> {
         let why = "the zip file is far larger than the file that holds it";
         let mut copy = TemporaryFile::create()?;
         let copied = io::copy(&mut Limited { stream, left, why }, copy.file());
-        copied
-            .and_then(|_| copy.reopen())
-            .map_err(|error| BackupError::unpack(path, error))
+        copied.and_then(|_| copy.reopen()).map_err(|error| BackupError::unpack(path, error))
     }
 
     fn visit_archive(
@@ -249,13 +226,8 @@ impl<'a> Search<'a> {
         let mut names = Names::default();
         let read = read(&mut |file| {
             let path = archive.join(names.unique(&file.name)?);
-            self.visit_archived(&path, file, depth + 1)
-                .map_err(io::Error::other)?;
-            Ok(if self.is_done {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            })
+            self.visit_archived(&path, file, depth + 1).map_err(io::Error::other)?;
+            Ok(if self.is_done { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         });
         read.map_err(|error| BackupError::unpack(archive, error))
     }
@@ -290,11 +262,7 @@ impl<'a> Search<'a> {
     ) {
         self.only = read.filter(|_| self.candidates.is_empty());
         let (path, modified) = (path.to_owned(), modified.to_owned());
-        self.candidates.push(Candidate {
-            path,
-            modified,
-            revision,
-        });
+        self.candidates.push(Candidate { path, modified, revision });
     }
 
     /// A file that can't be read may hold the best snapshot, so no other one is taken in its place.
@@ -316,18 +284,12 @@ impl<'a> Search<'a> {
     fn add_other(&mut self, path: &Path, modified: &str, kind: Kind) -> Result<(), BackupError> {
         if path == self.wanted && !matches!(kind, Kind::Sealed(_)) {
             let what = kind.other_format().unwrap_or(UNKNOWN);
-            return Err(SearchError::OtherFormat {
-                path: path.to_owned(),
-                what,
-            }
-            .into());
+            return Err(SearchError::OtherFormat { path: path.to_owned(), what }.into());
         }
         if let Ok(name) = path.strip_prefix(self.wanted) {
             if let Kind::Sealed(what) = kind {
                 self.sealed =
-                    self.sealed
-                        .take()
-                        .max(Some((modified.to_owned(), path.to_owned(), what)));
+                    self.sealed.take().max(Some((modified.to_owned(), path.to_owned(), what)));
             }
             let (count, examples) = &mut self.others;
             *count += 1;
@@ -339,9 +301,7 @@ impl<'a> Search<'a> {
 
 fn revision(history: &Result<KeyHistory, HistoryError>) -> Result<i64, String> {
     let history = history.as_ref().map_err(ToString::to_string)?;
-    history
-        .damage()
-        .map_or(Ok(history.revision()), |damage| Err(damage.to_string()))
+    history.damage().map_or(Ok(history.revision()), |damage| Err(damage.to_string()))
 }
 
 /// How often each name has occurred in an archive, by its hash.
@@ -357,16 +317,10 @@ impl Names {
         if self.0.len() == 1_000_000 {
             return Err(io::Error::other("it has more than a million files"));
         }
-        let parts = name
-            .split('/')
-            .filter(|part| !["", ".", ".."].contains(part));
+        let parts = name.split('/').filter(|part| !["", ".", ".."].contains(part));
         let name = parts.collect::<Vec<_>>().join("/");
         let count = self.0.entry(Sha256::digest(&name).into()).or_default();
         *count += 1;
-        Ok(if *count == 1 && !name.is_empty() {
-            name
-        } else {
-            format!("{name}~{count}")
-        })
+        Ok(if *count == 1 && !name.is_empty() { name } else { format!("{name}~{count}") })
     }
 }

@@ -53,11 +53,7 @@ impl FileTree for LocalTree {
                     pending.extend(Some(entry.path()).filter(|path| is_dir || path.is_file()));
                 }
             } else {
-                files.push(TreeFile {
-                    path,
-                    size: found.size(),
-                    modified_s: found.mtime(),
-                });
+                files.push(TreeFile { path, size: found.size(), modified_s: found.mtime() });
             }
         }
         Ok(files)

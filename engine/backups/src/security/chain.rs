@@ -32,10 +32,7 @@ pub struct ManifestLink {
 
 impl ManifestLink {
     pub(crate) fn new(id: &str, manifest: &[u8]) -> Self {
-        Self {
-            id: id.to_owned(),
-            sha256: hex::encode(Sha256::digest(manifest)),
-        }
+        Self { id: id.to_owned(), sha256: hex::encode(Sha256::digest(manifest)) }
     }
 }
 
@@ -74,10 +71,7 @@ impl PruneRecord {
         Manifest::check_format(&text)
             .map_err(|newer| BackupError::Unusable(Unusable::newer(id, &newer)))?;
         let is_trusted = |record: &Self| {
-            signers.is_none_or(|s| {
-                s.verify(&text, signature.as_deref(), Some(record.at))
-                    .is_ok()
-            })
+            signers.is_none_or(|s| s.verify(&text, signature.as_deref(), Some(record.at)).is_ok())
         };
         Ok(serde_json::from_slice(&text).ok().filter(is_trusted))
     }
@@ -131,10 +125,7 @@ impl Chain {
 
     /// The backups that a new manifest has to name.
     pub(crate) fn ends(&self) -> Vec<ManifestLink> {
-        self.present
-            .difference(&self.named_by_manifests)
-            .cloned()
-            .collect()
+        self.present.difference(&self.named_by_manifests).cloned().collect()
     }
 
     /// The backups that should be in the store, but are gone or unusable.
@@ -146,17 +137,9 @@ impl Chain {
     /// The record that replaces all others when these backups go. Missing ones stay missing, and
     /// those that nothing names anymore are left out.
     pub(crate) fn record_without(&self, going: &BTreeSet<ManifestLink>) -> PruneRecord {
-        let known = self
-            .named_by_manifests
-            .union(&self.kept)
-            .chain(&self.present);
+        let known = self.named_by_manifests.union(&self.kept).chain(&self.present);
         let is_removed = |link: &ManifestLink| going.contains(link) || self.removed.contains(link);
         let (removed, kept) = known.cloned().partition(is_removed);
-        PruneRecord {
-            format: Format::MANIFEST.newest,
-            at: Timestamp::now(),
-            kept,
-            removed,
-        }
+        PruneRecord { format: Format::MANIFEST.newest, at: Timestamp::now(), kept, removed }
     }
 }

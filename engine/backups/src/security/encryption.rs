@@ -43,9 +43,7 @@ pub(crate) fn recipients(keys: &BackupKeys) -> Result<Recipients, BackupError> {
 /// Encrypts what is written. Call `finish` at the end.
 pub(crate) fn encrypt<W: Write>(recipients: &Recipients, to: W) -> io::Result<StreamWriter<W>> {
     let recipients = recipients.iter().map(|key| &**key as &dyn Recipient);
-    Encryptor::with_recipients(recipients)
-        .map_err(io::Error::other)?
-        .wrap_output(to)
+    Encryptor::with_recipients(recipients).map_err(io::Error::other)?.wrap_output(to)
 }
 
 pub(crate) fn is_encrypted(start: &[u8]) -> bool {
@@ -66,10 +64,9 @@ pub(crate) fn decrypt<'a>(
     let decryptor = Decryptor::new(ArmoredReader::new(file));
     match decryptor.and_then(|decryptor| decryptor.decrypt(identities)) {
         Ok(content) => Ok(Box::new(content)),
-        Err(DecryptError::NoMatchingKeys) => Err(BackupError::OtherKey {
-            path: path.to_owned(),
-            identity: identity.clone(),
-        }),
+        Err(DecryptError::NoMatchingKeys) => {
+            Err(BackupError::OtherKey { path: path.to_owned(), identity: identity.clone() })
+        }
         Err(error) => {
             let error = io::Error::other(error.to_string());
             Err(BackupError::file("decrypt", path, error))
@@ -102,10 +99,7 @@ pub(crate) fn key_text(bytes: &[u8]) -> io::Result<String> {
 fn identities(file: &Path, keys: &BackupKeys) -> Result<Identities, BackupError> {
     let unreadable = |error| BackupError::file("read", file, error);
     let decode = |bytes: &[u8]| key_text(bytes).map(String::into_bytes).map_err(unreadable);
-    let no_key = |why| BackupError::NoPrivateKey {
-        path: file.to_owned(),
-        why,
-    };
+    let no_key = |why| BackupError::NoPrivateKey { path: file.to_owned(), why };
 
     let mut content = limited::read(file, limited::SMALL_FILE).map_err(unreadable)?;
     // Without `--armor`, `age -p` writes a binary file.
@@ -128,9 +122,7 @@ fn identities(file: &Path, keys: &BackupKeys) -> Result<Identities, BackupError>
             Ok(ssh::Identity::Encrypted(key)) => {
                 keys.unlocked
                     .ssh_identities
-                    .unlock(file, keys, |passphrase| {
-                        key.decrypt(passphrase).ok().map(Into::into)
-                    })
+                    .unlock(file, keys, |passphrase| key.decrypt(passphrase).ok().map(Into::into))
             }
             Ok(ssh::Identity::Unsupported(_)) => {
                 Err(no_key("only Ed25519 and RSA keys can decrypt"))
@@ -141,6 +133,5 @@ fn identities(file: &Path, keys: &BackupKeys) -> Result<Identities, BackupError>
     }
     let keys = IdentityFile::from_buffer(&content[..]).ok();
     let keys = keys.and_then(|file| file.into_identities().ok());
-    keys.filter(|keys| !keys.is_empty())
-        .ok_or_else(|| no_key("it has something else"))
+    keys.filter(|keys| !keys.is_empty()).ok_or_else(|| no_key("it has something else"))
 }

@@ -89,18 +89,13 @@ impl BackupKeys {
     /// # Errors
     /// If it's set, but can't decrypt new backups.
     pub fn unlock_identity(&self) -> Result<(), BackupError> {
-        self.identity
-            .as_ref()
-            .map_or(Ok(()), |file| check_identity(file, self))
+        self.identity.as_ref().map_or(Ok(()), |file| check_identity(file, self))
     }
 
     /// The same keys, but a passphrase that isn't at hand is an error.
     #[must_use]
     pub fn without_asking(&self) -> Self {
-        Self {
-            ask_passphrase: None,
-            ..self.clone()
-        }
+        Self { ask_passphrase: None, ..self.clone() }
     }
 
     pub(crate) fn can_decrypt_without_asking(&self) -> bool {

@@ -54,10 +54,7 @@ impl<K: Clone> KeysByFile<K> {
         };
         let key = with_file.or_else(|error| {
             let prompt = format!("Passphrase for {}: ", file.display());
-            let answer = keys
-                .ask_passphrase
-                .as_ref()
-                .and_then(|operator| operator.ask(&prompt));
+            let answer = keys.ask_passphrase.as_ref().and_then(|operator| operator.ask(&prompt));
             decrypt(answer.ok_or(error)?.expose().into()).ok_or_else(wrong)
         })?;
         unlocked.insert(file.to_owned(), key.clone());
@@ -74,9 +71,5 @@ fn passphrases(path: &Path) -> Result<Vec<SecretString>, BackupError> {
 
     let undecoded = str::from_utf8(&bytes).ok().filter(|raw| *raw != text);
     let first_line = |text: &str| text.lines().next().unwrap_or_default().into();
-    Ok([&*text]
-        .into_iter()
-        .chain(undecoded)
-        .map(first_line)
-        .collect())
+    Ok([&*text].into_iter().chain(undecoded).map(first_line).collect())
 }

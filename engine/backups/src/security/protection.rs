@@ -32,11 +32,7 @@ impl Unread {
 }
 
 fn refuse(setting: &'static str, vault: &str, risk: String) -> Result<(), BackupError> {
-    Err(BackupError::UnreadSetting {
-        setting,
-        risk,
-        vault: vault.to_owned(),
-    })
+    Err(BackupError::UnreadSetting { setting, risk, vault: vault.to_owned() })
 }
 
 impl Backups {
@@ -122,11 +118,7 @@ impl Backups {
 
     /// Fails if the last backup is signed, and the key may be in a closed vault.
     pub(crate) fn check_signing(&self, listing: &Listing) -> Result<(), BackupError> {
-        match (
-            &self.keys().unread.signing_key,
-            &self.keys().signing_key,
-            newest_id(listing),
-        ) {
+        match (&self.keys().unread.signing_key, &self.keys().signing_key, newest_id(listing)) {
             (Some(vault), None, Some(id))
                 if self.store().size(&format!("{id}/{SIGNATURE}"))?.is_some() =>
             {

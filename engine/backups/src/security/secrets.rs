@@ -43,11 +43,8 @@ impl SealedSecrets {
         keys: &BackupKeys,
     ) -> Result<Self, BackupError> {
         let recipients = recipients(keys)?;
-        let texts = BTreeMap::from_iter(
-            files
-                .iter()
-                .map(|(name, text)| (name, text.expose_secret())),
-        );
+        let texts =
+            BTreeMap::from_iter(files.iter().map(|(name, text)| (name, text.expose_secret())));
         let write = || {
             let armored = ArmoredWriter::wrap_output(Vec::new(), Format::AsciiArmor)?;
             let mut encrypted = encrypt(&recipients, armored)?;
@@ -69,19 +66,10 @@ impl SealedSecrets {
             let mut parts = Path::new(name).components();
             !name.is_empty() && parts.all(|part| matches!(part, Component::Normal(_)))
         };
-        let texts = texts
-            .filter(|texts| texts.keys().all(is_within))
-            .ok_or_else(|| {
-                BackupError::file(
-                    "read the secrets in",
-                    backup,
-                    io::Error::other("they are corrupt"),
-                )
-            })?;
-        Ok(texts
-            .into_iter()
-            .map(|(name, text)| (name, text.into()))
-            .collect())
+        let texts = texts.filter(|texts| texts.keys().all(is_within)).ok_or_else(|| {
+            BackupError::file("read the secrets in", backup, io::Error::other("they are corrupt"))
+        })?;
+        Ok(texts.into_iter().map(|(name, text)| (name, text.into())).collect())
     }
 }
 
@@ -148,10 +136,7 @@ impl Manifest {
     pub(crate) fn included_secrets(&self) -> SecretKinds {
         match &self.secret_kinds {
             Some(record) => record.kinds,
-            None => SecretKinds {
-                cluster: self.secrets.is_some(),
-                kubernetes_keys: false,
-            },
+            None => SecretKinds { cluster: self.secrets.is_some(), kubernetes_keys: false },
         }
     }
 }
@@ -208,10 +193,6 @@ impl Backup {
 }
 
 fn write_private(path: &Path, text: &SecretString) -> io::Result<()> {
-    let mut file = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
     file.write_all(text.expose_secret().as_bytes())
 }

@@ -53,10 +53,7 @@ impl Signers {
             });
             signers.extend(parsed?);
         }
-        Ok(Some(Self {
-            path: path.clone(),
-            signers,
-        }))
+        Ok(Some(Self { path: path.clone(), signers }))
     }
 
     /// Returns who signed a manifest.
@@ -115,15 +112,10 @@ impl Signer {
             let option;
             (option, options) = split_unquoted(options, |c| c == ',');
             let (name, value) = option.split_once('=').unwrap_or((option, ""));
-            let value = value
-                .strip_prefix('"')
-                .and_then(|value| value.strip_suffix('"'));
+            let value = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
             let value = value.ok_or("the value of an option isn't in double quotes");
-            let time = || {
-                parse_time(value?)
-                    .map(Some)
-                    .ok_or("a time isn't `YYYYMMDD[HHMM[SS]][Z]`")
-            };
+            let time =
+                || parse_time(value?).map(Some).ok_or("a time isn't `YYYYMMDD[HHMM[SS]][Z]`");
             match name.to_ascii_lowercase().as_str() {
                 name if !seen.insert(name.to_owned()) => return Err("an option appears twice"),
                 "namespaces" => may_sign &= matches_list(value?, NAMESPACE),
@@ -134,10 +126,7 @@ impl Signer {
                 _ => return Err("it has an unknown option"),
             }
         }
-        if signer
-            .before
-            .is_some_and(|before| Some(before) <= signer.after)
-        {
+        if signer.before.is_some_and(|before| Some(before) <= signer.after) {
             return Err("`valid-before` isn't later than `valid-after`");
         }
         Ok(may_sign.then_some(signer))
@@ -216,10 +205,7 @@ pub(crate) fn signing_key(
     let text = limited::read(path, limited::SMALL_FILE)
         .and_then(|bytes| key_text(&bytes))
         .map_err(|error| BackupError::file("read", path, error))?;
-    let no_key = |why| BackupError::NoPrivateKey {
-        path: path.clone(),
-        why,
-    };
+    let no_key = |why| BackupError::NoPrivateKey { path: path.clone(), why };
     let key = PrivateKey::from_openssh(text).map_err(|_| no_key("it isn't an SSH key"))?;
     let is_allowed = |signers: &Signers, at: Option<Timestamp>| {
         let mut own = signers
@@ -229,20 +215,16 @@ pub(crate) fn signing_key(
         own.any(|signer| at.is_none_or(|at| signer.is_valid(at)))
     };
     match signers {
-        Some(signers) if !is_allowed(&signers, None) => Err(BackupError::UnknownSigner {
-            key: path.clone(),
-            signers: signers.path,
-        }),
-        Some(signers) if !is_allowed(&signers, Some(at)) => Err(BackupError::ExpiredSigner {
-            key: path.clone(),
-            signers: signers.path,
-        }),
+        Some(signers) if !is_allowed(&signers, None) => {
+            Err(BackupError::UnknownSigner { key: path.clone(), signers: signers.path })
+        }
+        Some(signers) if !is_allowed(&signers, Some(at)) => {
+            Err(BackupError::ExpiredSigner { key: path.clone(), signers: signers.path })
+        }
         _ if key.is_encrypted() => keys
             .unlocked
             .signing_keys
-            .unlock(path, keys, |passphrase| {
-                key.decrypt(passphrase.expose_secret()).ok()
-            })
+            .unlock(path, keys, |passphrase| key.decrypt(passphrase.expose_secret()).ok())
             .map(Some),
         _ => Ok(Some(key)),
     }

@@ -64,26 +64,11 @@ const PGP: &str =
 pub(crate) const UNKNOWN: &str = "in an unknown format, or its start is destroyed; if it is encrypted or packed, `file FILE` may name the program that opens it";
 
 const SEALED_FORMATS: [(&[u8], &str); 8] = [
-    (
-        b"7z\xbc\xaf\x27\x1c",
-        "a 7z archive, which you have to unpack first, as with `7z x FILE`",
-    ),
-    (
-        b"Rar!\x1a\x07",
-        "a RAR archive, which you have to unpack first, as with `unrar x FILE`",
-    ),
-    (
-        b"\x04\x22\x4d\x18",
-        "an LZ4 file, which you have to unpack first, as with `lz4 -d FILE NEW`",
-    ),
-    (
-        b"\x89LZO\0",
-        "an lzop file, which you have to unpack first, as with `lzop -d -o NEW FILE`",
-    ),
-    (
-        b"LZIP\x01",
-        "an lzip file, which you have to unpack first, as with `lzip -dk FILE`",
-    ),
+    (b"7z\xbc\xaf\x27\x1c", "a 7z archive, which you have to unpack first, as with `7z x FILE`"),
+    (b"Rar!\x1a\x07", "a RAR archive, which you have to unpack first, as with `unrar x FILE`"),
+    (b"\x04\x22\x4d\x18", "an LZ4 file, which you have to unpack first, as with `lz4 -d FILE NEW`"),
+    (b"\x89LZO\0", "an lzop file, which you have to unpack first, as with `lzop -d -o NEW FILE`"),
+    (b"LZIP\x01", "an lzip file, which you have to unpack first, as with `lzip -dk FILE`"),
     (
         b"Salted__",
         "a file from `openssl enc`, which you have to decrypt first, with `-d` and the same options",
@@ -98,10 +83,7 @@ const SEALED_FORMATS: [(&[u8], &str); 8] = [
 const OTHER_FORMATS: [(&[u8], &str); 4] = [
     (b"SQLite format 3\0", "an SQLite database"),
     (b"-----BEGIN ", "a PEM file"),
-    (
-        b"version https://git-lfs",
-        "a Git LFS pointer, whose file `git lfs pull` fetches",
-    ),
+    (b"version https://git-lfs", "a Git LFS pointer, whose file `git lfs pull` fetches"),
     (b"\x7fELF", "a program"),
 ];
 
@@ -131,11 +113,7 @@ impl Kind {
     }
 
     pub(crate) const fn other_format(self) -> Option<&'static str> {
-        if let Self::Sealed(what) | Self::Other(what) = self {
-            Some(what)
-        } else {
-            None
-        }
+        if let Self::Sealed(what) | Self::Other(what) = self { Some(what) } else { None }
     }
 
     pub(crate) const fn is_packed(self) -> bool {
@@ -180,11 +158,7 @@ fn is_zlib(head: &[u8]) -> bool {
 
 fn text_format(head: &[u8]) -> Option<&'static str> {
     // A few bytes show nothing, and the message about the size says more.
-    let text = head
-        .utf8_chunks()
-        .next()
-        .filter(|_| head.len() > 4)?
-        .valid();
+    let text = head.utf8_chunks().next().filter(|_| head.len() > 4)?.valid();
     // The head may end within a character.
     if text.len() + 3 < head.len() || text.contains(|c: char| c.is_control() && !c.is_whitespace())
     {
@@ -234,30 +208,18 @@ impl<'a> Content<'a> {
             let (kind, declared) = (Kind::from_head(&head), declared_size(&head).unwrap_or(0));
             stream = Box::new(io::Cursor::new(head).chain(stream));
             let Kind::Wrapped(layer) = kind else {
-                return Ok(Self {
-                    kind,
-                    stream,
-                    declared,
-                });
+                return Ok(Self { kind, stream, declared });
             };
             let packed = BufReader::with_capacity(BUFFER_SIZE, stream);
             stream = match layer {
                 Layer::Age => decrypt(packed, path, keys)?,
                 Layer::Bzip2 => Box::new(
-                    Frames::new(
-                        packed,
-                        |input| Ok(BzDecoder::new(input)),
-                        BzDecoder::into_inner,
-                    )
-                    .map_err(failed)?,
+                    Frames::new(packed, |input| Ok(BzDecoder::new(input)), BzDecoder::into_inner)
+                        .map_err(failed)?,
                 ),
                 Layer::Gzip => Box::new(
-                    Frames::new(
-                        packed,
-                        |input| Ok(GzDecoder::new(input)),
-                        GzDecoder::into_inner,
-                    )
-                    .map_err(failed)?,
+                    Frames::new(packed, |input| Ok(GzDecoder::new(input)), GzDecoder::into_inner)
+                        .map_err(failed)?,
                 ),
                 Layer::Xz => Box::new(XzReader::new_mem_limit(packed, true, XZ_MEMORY_KIB)),
                 Layer::Zlib => Box::new(ZlibDecoder::new(packed)),
@@ -267,16 +229,11 @@ impl<'a> Content<'a> {
                 }
             };
         }
-        Err(failed(io::Error::other(format!(
-            "it is compressed more than {MAX_LAYERS} times"
-        ))))
+        Err(failed(io::Error::other(format!("it is compressed more than {MAX_LAYERS} times"))))
     }
 
     pub(crate) fn map<R: Read + 'a>(self, wrap: impl FnOnce(Box<dyn Read + 'a>) -> R) -> Self {
-        Self {
-            stream: Box::new(wrap(self.stream)),
-            ..self
-        }
+        Self { stream: Box::new(wrap(self.stream)), ..self }
     }
 
     /// Stops far beyond the size that the database declares: a small file can unpack to any size.

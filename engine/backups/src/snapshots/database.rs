@@ -39,48 +39,23 @@ pub fn describe_database(history: &KeyHistory) -> Result<StoredDatabase, ReadErr
 }
 
 pub fn describe_member(stored: StoredMember) -> Member {
-    let StoredMember {
-        id,
-        name,
-        peer_urls,
-        client_urls,
-        is_learner,
-    } = stored;
-    Member {
-        id,
-        name,
-        peer_urls,
-        client_urls,
-        is_learner,
-    }
+    let StoredMember { id, name, peer_urls, client_urls, is_learner } = stored;
+    Member { id, name, peer_urls, client_urls, is_learner }
 }
 
 /// The member list that etcd would start with. Empty if it is unknown: etcd 3.4 doesn't keep the list
 /// in its database up to date, and stores no term there.
 pub fn members_on_disk(database: Option<&StoredDatabase>, wal: &Wal) -> Vec<Member> {
     let as_stored = |member: &Member| {
-        let Member {
-            id,
-            name,
-            peer_urls,
-            client_urls,
-            is_learner,
-        } = member.clone();
-        StoredMember {
-            id,
-            name,
-            peer_urls,
-            client_urls,
-            is_learner,
-        }
+        let Member { id, name, peer_urls, client_urls, is_learner } = member.clone();
+        StoredMember { id, name, peer_urls, client_urls, is_learner }
     };
     let members = match database
         .filter(|found| found.term.is_some() && found.member_ids.contains(&wal.member_id))
     {
-        Some(found) => wal.members_after(
-            found.applied_index,
-            found.members.iter().map(as_stored).collect(),
-        ),
+        Some(found) => {
+            wal.members_after(found.applied_index, found.members.iter().map(as_stored).collect())
+        }
         None if wal.base_index == 0 && wal.damage.is_none() => wal.members_after(0, Vec::new()),
         None => Vec::new(),
     };
@@ -91,9 +66,7 @@ pub fn members_on_disk(database: Option<&StoredDatabase>, wal: &Wal) -> Vec<Memb
 fn read_users(history: &KeyHistory) -> Result<Option<StoredUsers>, ReadError> {
     let found = history.accounts()?;
     let named = |all: BTreeMap<_, _>| {
-        all.into_iter()
-            .map(|(name, sum)| (KeyName(name), Some(sum)))
-            .collect()
+        all.into_iter().map(|(name, sum)| (KeyName(name), Some(sum))).collect()
     };
     Ok(history.damage().is_none().then(|| StoredUsers {
         is_enabled: found.is_enabled,
@@ -107,15 +80,11 @@ fn read_users(history: &KeyHistory) -> Result<Option<StoredUsers>, ReadError> {
 /// None if the file can't be read, or is damaged.
 pub fn describe_file(path: &Path) -> Option<StoredDatabase> {
     let history = KeyHistory::open(path).ok()?;
-    describe_database(&history)
-        .ok()
-        .filter(|_| history.damage().is_none())
+    describe_database(&history).ok().filter(|_| history.damage().is_none())
 }
 
 fn compact_revision(history: &KeyHistory) -> i64 {
-    Some(history.oldest_revision())
-        .filter(|oldest| *oldest > 1)
-        .unwrap_or(-1)
+    Some(history.oldest_revision()).filter(|oldest| *oldest > 1).unwrap_or(-1)
 }
 
 /// None if the file can't be read.
@@ -130,19 +99,12 @@ pub fn search_file(path: &Path, search: &Search) -> Option<Found> {
 }
 
 fn find_writes(history: &KeyHistory, writes: &[Write]) -> Option<BTreeMap<Write, Presence>> {
-    let mut events: BTreeMap<&[u8], Vec<(i64, Option<u32>)>> = writes
-        .iter()
-        .map(|write| (write.key.0.as_slice(), Vec::new()))
-        .collect();
-    let until = writes
-        .iter()
-        .map(|write| write.revision.unwrap_or(i64::MAX));
+    let mut events: BTreeMap<&[u8], Vec<(i64, Option<u32>)>> =
+        writes.iter().map(|write| (write.key.0.as_slice(), Vec::new())).collect();
+    let until = writes.iter().map(|write| write.revision.unwrap_or(i64::MAX));
     let read = history.for_each(until.max().unwrap_or(0), |event| {
         if let Some(of_key) = events.get_mut(event.key) {
-            of_key.push((
-                event.revision,
-                event.put.map(|_| put_digest(event.key, event.value)),
-            ));
+            of_key.push((event.revision, event.put.map(|_| put_digest(event.key, event.value))));
         }
     });
     read.ok().filter(|()| history.damage().is_none())?;

@@ -17,11 +17,7 @@ impl<D, R> Frames<D, R> {
         open: fn(R) -> io::Result<D>,
         close: fn(D) -> R,
     ) -> io::Result<Self> {
-        Ok(Self {
-            decoder: Some(open(packed)?),
-            open,
-            close,
-        })
+        Ok(Self { decoder: Some(open(packed)?), open, close })
     }
 }
 

@@ -40,25 +40,15 @@ pub(crate) fn copy_hashed(
         });
         let mut size = 0;
         loop {
-            let mut chunk = unused
-                .try_recv()
-                .unwrap_or_else(|_| Vec::with_capacity(CHUNK_SIZE));
+            let mut chunk = unused.try_recv().unwrap_or_else(|_| Vec::with_capacity(CHUNK_SIZE));
             chunk.clear();
-            size += from
-                .by_ref()
-                .take(CHUNK_SIZE as u64)
-                .read_to_end(&mut chunk)? as u64;
+            size += from.by_ref().take(CHUNK_SIZE as u64).read_to_end(&mut chunk)? as u64;
             if chunk.is_empty() || to_hash.send(chunk).is_err() {
                 break;
             }
         }
         drop(to_hash);
-        writing
-            .join()
-            .unwrap_or_else(|panic| resume_unwind(panic))?;
-        Ok((
-            size,
-            hashing.join().unwrap_or_else(|panic| resume_unwind(panic)),
-        ))
+        writing.join().unwrap_or_else(|panic| resume_unwind(panic))?;
+        Ok((size, hashing.join().unwrap_or_else(|panic| resume_unwind(panic))))
     })
 }

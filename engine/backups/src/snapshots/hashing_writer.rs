@@ -15,19 +15,11 @@ pub(crate) struct HashingWriter<W> {
 
 impl<W: Write> HashingWriter<W> {
     pub(crate) fn new(to: W) -> Self {
-        Self {
-            to,
-            hash: Sha256::default(),
-            size: 0,
-        }
+        Self { to, hash: Sha256::default(), size: 0 }
     }
 
     pub(crate) fn finish(self) -> StoredFile {
-        StoredFile {
-            size: self.size,
-            sha256: self.hash.hex(),
-            recipients: Vec::new(),
-        }
+        StoredFile { size: self.size, sha256: self.hash.hex(), recipients: Vec::new() }
     }
 }
 

@@ -14,9 +14,7 @@ pub fn compare_histories(
     revision: i64,
 ) -> Result<KeyEvidence, String> {
     if later.revision().min(earlier.revision()) < revision {
-        return Err(format!(
-            "a database file doesn't have revision {revision} yet"
-        ));
+        return Err(format!("a database file doesn't have revision {revision} yet"));
     }
     let revision = revision.max(earlier.oldest_revision());
     let read_at = revision.max(later.oldest_revision());

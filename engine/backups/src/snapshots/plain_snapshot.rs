@@ -42,11 +42,7 @@ impl PlainSnapshot {
         if let Some(found) = keys.memory.searched(path) {
             return Ok(found?);
         }
-        if SnapshotName::from(&*path.to_string_lossy())
-            .on_host()
-            .is_some()
-            && !path.exists()
-        {
+        if SnapshotName::from(&*path.to_string_lossy()).on_host().is_some() && !path.exists() {
             return Err(BackupError::OnHost(path.to_owned()));
         }
         if path.is_dir() || path.ancestors().skip(1).any(Path::is_file) {
@@ -64,12 +60,7 @@ impl PlainSnapshot {
             }
             // What reads the snapshot reports missing files and other things.
             if !kind.is_packed() {
-                return Ok(Self {
-                    origin: path.clone(),
-                    path,
-                    copy: None,
-                    passed_over: None,
-                });
+                return Ok(Self { origin: path.clone(), path, copy: None, passed_over: None });
             }
         }
         let (file, (stored, size)) = open_holder(&path, keys)?;
@@ -77,9 +68,7 @@ impl PlainSnapshot {
         if file == path && !content.kind.is_packed() {
             return Self::copy(content, file);
         }
-        keys.memory.search(&path, || {
-            Search::new(&path, keys).in_archive(file, size, content)
-        })
+        keys.memory.search(&path, || Search::new(&path, keys).in_archive(file, size, content))
     }
 
     /// Like [`Self::open`], but a compressed or encrypted file gives all that comes before its damage.
@@ -90,10 +79,7 @@ impl PlainSnapshot {
         Self::open(path, keys).or_else(|error| {
             let content =
                 open_stored(path, keys).and_then(|(stored, _)| Content::decode(stored, path, keys));
-            let content = content
-                .ok()
-                .filter(|content| !content.kind.is_packed())
-                .ok_or(error)?;
+            let content = content.ok().filter(|content| !content.kind.is_packed()).ok_or(error)?;
             Self::copy(content.map(UntilError), path)
         })
     }
@@ -107,8 +93,7 @@ impl PlainSnapshot {
         tree: &Arc<dyn FileTree>,
         keys: &BackupKeys,
     ) -> Result<Self, BackupError> {
-        keys.memory
-            .search(path, || Search::new(path, keys).in_tree(tree))
+        keys.memory.search(path, || Search::new(path, keys).in_tree(tree))
     }
 
     /// Makes this the snapshot that [`Self::open`] finds at `path`. It was made from `origin`.
@@ -185,18 +170,15 @@ impl PlainSnapshot {
     /// Completes "it is ...", if the file doesn't look like a snapshot at all.
     pub fn other_format(&self) -> Option<&'static str> {
         let head = head_of(&self.path).ok()?;
-        Kind::from_head(&head)
-            .other_format()
-            .or(is_unknown(&head).then_some(UNKNOWN))
+        Kind::from_head(&head).other_format().or(is_unknown(&head).then_some(UNKNOWN))
     }
 
     /// # Errors
     /// If it has an [other format](Self::other_format).
     pub fn check_format(&self) -> Result<(), BackupError> {
         let path = self.origin.clone();
-        self.other_format().map_or(Ok(()), |what| {
-            Err(SearchError::OtherFormat { path, what }.into())
-        })
+        self.other_format()
+            .map_or(Ok(()), |what| Err(SearchError::OtherFormat { path, what }.into()))
     }
 
     /// A warning, if its directory or archive has a newer file that couldn't be read.
@@ -220,12 +202,7 @@ impl PlainSnapshot {
         expected: Option<&[u8; 32]>,
         allow: Allow,
     ) -> Result<VerifiedSnapshot, VerifyError> {
-        verify_hashed(
-            &self.path,
-            expected,
-            allow,
-            self.copy.as_ref().map(|(_, digest)| digest),
-        )
+        verify_hashed(&self.path, expected, allow, self.copy.as_ref().map(|(_, digest)| digest))
     }
 
     /// Whether it was downloaded, decrypted or unpacked.
@@ -264,9 +241,7 @@ pub fn verify_hashed(
     let size = path.metadata().map_or(0, |found| found.len());
     let passes = if hashed.is_some() { 1 } else { 2 };
     let activity = Activity::start("verifying the snapshot", size);
-    verify_with_progress(path, expected, allow, hashed, &|bytes| {
-        activity.advance(bytes / passes)
-    })
+    verify_with_progress(path, expected, allow, hashed, &|bytes| activity.advance(bytes / passes))
 }
 
 /// The stored file, and its backup if that must be signed.
@@ -290,9 +265,7 @@ fn head_of(path: &Path) -> Result<Vec<u8>, BackupError> {
     if !path.is_file() {
         return Ok(Vec::new());
     }
-    File::open(path)
-        .and_then(read_head)
-        .map_err(|error| BackupError::file("read", path, error))
+    File::open(path).and_then(read_head).map_err(|error| BackupError::file("read", path, error))
 }
 
 /// The bytes of a file or an object, and their number.
@@ -306,10 +279,7 @@ pub(crate) fn open_stored(path: &Path, keys: &BackupKeys) -> Result<Stored, Back
         let (size, file) = opened.map_err(|error| BackupError::file("read", path, error))?;
         (Box::new(file), size)
     };
-    Ok((
-        Box::new(Activity::start("unpacking the snapshot", size).watch(stream)),
-        size,
-    ))
+    Ok((Box::new(Activity::start("unpacking the snapshot", size).watch(stream)), size))
 }
 
 /// Opens the path itself, or else the archive in a bucket that it continues into.
@@ -317,13 +287,8 @@ fn open_holder<'a>(path: &'a Path, keys: &BackupKeys) -> Result<(&'a Path, Store
     match open_stored(path, keys) {
         Err(error) if error.is_missing_object() => {
             // The first two components are the scheme and the bucket.
-            let mut objects = path
-                .ancestors()
-                .skip(1)
-                .filter(|url| url.components().count() > 2);
-            objects
-                .find_map(|url| Some((url, open_stored(url, keys).ok()?)))
-                .ok_or(error)
+            let mut objects = path.ancestors().skip(1).filter(|url| url.components().count() > 2);
+            objects.find_map(|url| Some((url, open_stored(url, keys).ok()?))).ok_or(error)
         }
         opened => Ok((path, opened?)),
     }

@@ -33,10 +33,7 @@ impl WatchedName {
         let file = tempfile::NamedTempFile::with_prefix_in("runbook-", dir)?;
         // `read` returns when the kernel closes our end of the pipe.
         let watcher = Command::new("/bin/sh")
-            .args([
-                "-c",
-                "trap '' HUP INT TERM; read -r line; command -p rm -f \"$0\"",
-            ])
+            .args(["-c", "trap '' HUP INT TERM; read -r line; command -p rm -f \"$0\""])
             .arg(file.path())
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -64,9 +61,7 @@ pub fn temporary_dir() -> PathBuf {
 
 /// The free space on a file's file system. None if it doesn't say, as some over a network don't.
 pub fn free_bytes(file: &File) -> Option<u64> {
-    let space = rustix::fs::fstatvfs(file)
-        .ok()
-        .filter(|space| space.f_blocks > 0)?;
+    let space = rustix::fs::fstatvfs(file).ok().filter(|space| space.f_blocks > 0)?;
     let blocks = match rustix::process::geteuid().is_root() {
         true => space.f_bfree,
         false => space.f_bavail,
@@ -99,11 +94,7 @@ impl TemporaryFile {
     /// If its file system hasn't this many bytes free.
     pub fn check_room(&self, needed: u64) -> Result<(), BackupError> {
         match free_bytes(&self.file).filter(|free| *free < needed) {
-            Some(free) => Err(BackupError::NoRoom {
-                dir: self.dir.clone(),
-                needed,
-                free,
-            }),
+            Some(free) => Err(BackupError::NoRoom { dir: self.dir.clone(), needed, free }),
             None => Ok(()),
         }
     }
@@ -134,10 +125,7 @@ impl TemporaryFile {
 
     /// The error of a failed write.
     pub fn failed(&self, source: io::Error) -> BackupError {
-        BackupError::Temporary {
-            dir: self.dir.clone(),
-            source,
-        }
+        BackupError::Temporary { dir: self.dir.clone(), source }
     }
 }
 

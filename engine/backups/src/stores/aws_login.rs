@@ -61,13 +61,9 @@ impl CredentialProvider for ProgramLogin {
         }
         let command = self.command.clone();
         let renewed = tokio::task::spawn_blocking(move || run(&command)).await;
+        let renewed = renewed.map_err(|error| error.to_string()).and_then(|result| result);
         let renewed = renewed
-            .map_err(|error| error.to_string())
-            .and_then(|result| result);
-        let renewed = renewed.map_err(|why| object_store::Error::Generic {
-            store: "S3",
-            source: why.into(),
-        })?;
+            .map_err(|why| object_store::Error::Generic { store: "S3", source: why.into() })?;
         *self.current() = renewed.clone();
         Ok(renewed.0)
     }
@@ -76,10 +72,7 @@ impl CredentialProvider for ProgramLogin {
 /// The program may ask for a code on the terminal.
 fn run(command: &[String]) -> Result<Current, String> {
     let (program, arguments) = command.split_first().ok_or("its command is empty")?;
-    let output = Command::new(program)
-        .args(arguments)
-        .stdin(Stdio::inherit())
-        .output();
+    let output = Command::new(program).args(arguments).stdin(Stdio::inherit()).output();
     let output = output.map_err(|error| match error.kind() {
         std::io::ErrorKind::NotFound => {
             format!("that needs the program `{program}`, which isn't installed")
@@ -89,19 +82,14 @@ fn run(command: &[String]) -> Result<Current, String> {
     if !output.status.success() {
         let errors = String::from_utf8_lossy(&output.stderr);
         let last = errors.trim().lines().last().unwrap_or("it gave no reason");
-        return Err(format!(
-            "`{program}` failed: {}",
-            String::from_iter(last.chars().take(300))
-        ));
+        return Err(format!("`{program}` failed: {}", String::from_iter(last.chars().take(300))));
     }
     // The parser's error could quote a key.
     let printed: Printed = serde_json::from_slice(&output.stdout)
         .map_err(|_| format!("`{program}` didn't print credentials as JSON"))?;
     let token = printed.session_token.as_deref().unwrap_or_default();
     if !is_credential(&printed.access_key_id) || !is_credential(token) {
-        return Err(format!(
-            "`{program}` printed credentials with a control character"
-        ));
+        return Err(format!("`{program}` printed credentials with a control character"));
     }
     let credentials = AwsCredential {
         key_id: printed.access_key_id,

@@ -34,10 +34,7 @@ impl AwsProfile {
     pub(crate) fn load() -> Result<Self, BackupError> {
         let named = variable("AWS_PROFILE").or_else(|| variable("AWS_DEFAULT_PROFILE"));
         let name = named.clone().unwrap_or_else(|| "default".to_owned());
-        let mut profile = Self {
-            name: named.filter(|name| name != "default"),
-            ..Self::default()
-        };
+        let mut profile = Self { name: named.filter(|name| name != "default"), ..Self::default() };
         for (file, place) in [
             ("AWS_CONFIG_FILE", ".aws/config"),
             ("AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials"),
@@ -91,15 +88,11 @@ impl AwsProfile {
             }
         };
         let command = command.ok_or_else(|| "a quote in its command isn't closed".to_owned());
-        Some(
-            command
-                .and_then(ProgramLogin::start)
-                .map_err(|why| BackupError::ProfileLogin {
-                    profile: profile.to_owned(),
-                    setting: setting.clone(),
-                    why,
-                }),
-        )
+        Some(command.and_then(ProgramLogin::start).map_err(|why| BackupError::ProfileLogin {
+            profile: profile.to_owned(),
+            setting: setting.clone(),
+            why,
+        }))
     }
 
     pub(crate) fn wants_checksums(&self) -> bool {
@@ -172,15 +165,9 @@ mod tests {
         profile.add(text, "lab").unwrap();
         assert_eq!(
             Vec::from_iter(profile.settings()),
-            [
-                (Setting::AccessKeyId, "key"),
-                (Setting::SecretAccessKey, "a")
-            ]
+            [(Setting::AccessKeyId, "key"), (Setting::SecretAccessKey, "a")]
         );
-        assert_eq!(
-            profile.add("[other]\nx\n[lab]\naws_access_key_id key", "lab"),
-            Err(4)
-        );
+        assert_eq!(profile.add("[other]\nx\n[lab]\naws_access_key_id key", "lab"), Err(4));
     }
 
     #[test]

@@ -34,10 +34,7 @@ pub struct Bucket {
 
 impl Bucket {
     pub(crate) fn new(url: PathBuf) -> Self {
-        Self {
-            url,
-            answers: Answers::default(),
-        }
+        Self { url, answers: Answers::default() }
     }
 
     pub(crate) const fn answers(&self) -> &Answers {
@@ -60,13 +57,10 @@ impl Bucket {
     pub(crate) fn prefixes(&self) -> Result<Vec<String>, BackupError> {
         let (client, prefix) = connect(&self.url)?;
         let at = prefix.clone();
-        let listing = self.run(&self.url, "list", async move {
-            client.list_with_delimiter(Some(&at)).await
-        })?;
+        let listing = self
+            .run(&self.url, "list", async move { client.list_with_delimiter(Some(&at)).await })?;
         let names = listing.common_prefixes.iter();
-        Ok(names
-            .filter_map(|key| Some(key.filename()?.to_owned()))
-            .collect())
+        Ok(names.filter_map(|key| Some(key.filename()?.to_owned())).collect())
     }
 
     pub(crate) fn read(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
@@ -91,9 +85,8 @@ impl Bucket {
     pub(crate) fn size(&self, name: &str) -> Result<Option<u64>, BackupError> {
         let url = self.url.join(name);
         let (client, key) = connect(&url)?;
-        let found = self.run(&url, "read", async move {
-            unless_missing(client.head(&key).await)
-        })?;
+        let found =
+            self.run(&url, "read", async move { unless_missing(client.head(&key).await) })?;
         Ok(found.map(|found| found.size))
     }
 
@@ -159,10 +152,8 @@ impl Bucket {
             client.list(Some(&at)).try_collect::<Vec<_>>().await
         })?;
         let name = |key: &Key| {
-            let parts: Vec<String> = key
-                .prefix_match(&prefix)?
-                .map(|p| p.as_ref().into())
-                .collect();
+            let parts: Vec<String> =
+                key.prefix_match(&prefix)?.map(|p| p.as_ref().into()).collect();
             Some(parts.join("/"))
         };
         let names: HashSet<String> = objects.iter().filter_map(|o| name(&o.location)).collect();
@@ -173,21 +164,14 @@ impl Bucket {
                 is_id(id) && is_written_first(file) && !is_complete
             })
         };
-        let old = objects
-            .iter()
-            .filter(|object| now - object.last_modified.timestamp() > DAY_S);
+        let old = objects.iter().filter(|object| now - object.last_modified.timestamp() > DAY_S);
         let old = old.filter_map(|object| name(&object.location));
-        Ok(old
-            .filter(is_leftover)
-            .map(|name| self.url.join(name))
-            .collect())
+        Ok(old.filter(is_leftover).map(|name| self.url.join(name)).collect())
     }
 
     pub(crate) fn remove(&self, url: &Path) -> Result<(), BackupError> {
         let (client, key) = connect(url)?;
-        self.run(url, "remove", async move {
-            unless_missing(client.delete(&key).await).map(drop)
-        })
+        self.run(url, "remove", async move { unless_missing(client.delete(&key).await).map(drop) })
     }
 }
 
@@ -214,13 +198,9 @@ struct Object {
 impl Read for Object {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.chunk.position() == self.chunk.get_ref().len() as u64 {
-            let mut rest = self
-                .rest
-                .take()
-                .ok_or_else(|| io::Error::other("the download has failed"))?;
-            let next = run(&self.url, "read", async move {
-                Ok((rest.try_next().await?, rest))
-            });
+            let mut rest =
+                self.rest.take().ok_or_else(|| io::Error::other("the download has failed"))?;
+            let next = run(&self.url, "read", async move { Ok((rest.try_next().await?, rest)) });
             let (chunk, rest) = next.map_err(io::Error::other)?;
             let Some(chunk) = chunk else {
                 self.rest = Some(futures_util::stream::empty().boxed());
@@ -254,10 +234,7 @@ fn connect_for(url: &Path, is_conditional: bool) -> Result<(BucketClient, Key), 
     if !is_bucket_name(bucket) {
         return Err(invalid());
     }
-    Ok((
-        bucket_client::of_bucket(provider, bucket, is_conditional, url)?,
-        key,
-    ))
+    Ok((bucket_client::of_bucket(provider, bucket, is_conditional, url)?, key))
 }
 
 fn run<T: Send + 'static>(

@@ -45,10 +45,7 @@ pub(crate) fn start<T: Send + 'static>(
     let runtime = match RUNTIME.get() {
         Some(runtime) => runtime,
         None => {
-            let new = Builder::new_multi_thread()
-                .worker_threads(2)
-                .enable_all()
-                .build()?;
+            let new = Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
             RUNTIME.get_or_init(|| new)
         }
     };
@@ -113,11 +110,7 @@ fn is_http(endpoint: Option<String>) -> bool {
 }
 
 fn retries() -> RetryConfig {
-    RetryConfig {
-        max_retries: RETRIES,
-        retry_timeout: RETRY_LIMIT,
-        ..RetryConfig::default()
-    }
+    RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_LIMIT, ..RetryConfig::default() }
 }
 
 fn connect_to_google(bucket: &str, url: &Path) -> Result<BucketClient, BackupError> {
@@ -146,10 +139,7 @@ fn connect_to_azure(container: &str, url: &Path) -> Result<BucketClient, BackupE
             builder = builder.with_config(setting, value);
         }
     }
-    if builder
-        .get_config_value(&AzureConfigKey::AccountName)
-        .is_none()
-    {
+    if builder.get_config_value(&AzureConfigKey::AccountName).is_none() {
         return Err(no_credentials(Provider::Azure, url));
     }
     check_azure(&builder)?;
@@ -196,10 +186,8 @@ fn connect_to_s3(
     let mut builder = AmazonS3Builder::from_env();
     let has_keys = builder.get_config_value(&Setting::AccessKeyId).is_some();
     for (setting, value) in profile.settings() {
-        let is_key = matches!(
-            setting,
-            Setting::AccessKeyId | Setting::SecretAccessKey | Setting::Token
-        );
+        let is_key =
+            matches!(setting, Setting::AccessKeyId | Setting::SecretAccessKey | Setting::Token);
         // Keys belong together.
         if builder.get_config_value(&setting).is_none() && !(is_key && has_keys) {
             builder = builder.with_config(setting, value);
@@ -226,9 +214,7 @@ fn connect_to_s3(
     let client = builder
         .with_bucket_name(bucket)
         .with_client_options(options)
-        .with_http_connector(Connector {
-            completes_conditionally: is_conditional,
-        })
+        .with_http_connector(Connector { completes_conditionally: is_conditional })
         // Not all servers can delete several objects at once.
         .with_disable_bulk_delete(true)
         .with_retry(retries())
@@ -249,20 +235,14 @@ fn would_use_instance_role(builder: &AmazonS3Builder) -> bool {
         &[Setting::AccessKeyId],
         &[Setting::WebIdentityTokenFile, Setting::RoleArn],
         &[Setting::ContainerCredentialsRelativeUri],
-        &[
-            Setting::ContainerCredentialsFullUri,
-            Setting::ContainerAuthorizationTokenFile,
-        ],
+        &[Setting::ContainerCredentialsFullUri, Setting::ContainerAuthorizationTokenFile],
     ];
     let is_set = |setting| builder.get_config_value(setting).is_some();
     !sources.iter().any(|source| source.iter().all(is_set))
 }
 
 fn no_credentials(provider: Provider, url: &Path) -> BackupError {
-    BackupError::NoCredentials {
-        url: url.to_owned(),
-        help: provider.help_without_credentials(),
-    }
+    BackupError::NoCredentials { url: url.to_owned(), help: provider.help_without_credentials() }
 }
 
 fn check_credentials<T: 'static>(

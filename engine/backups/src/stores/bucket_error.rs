@@ -64,10 +64,8 @@ pub(crate) fn bucket_error(doing: &'static str, url: &Path, error: &Error) -> Ba
 
 /// Whether a write was refused because its name is taken.
 pub(crate) fn is_taken(error: &Error) -> bool {
-    matches!(
-        error,
-        Error::AlreadyExists { .. } | Error::Precondition { .. }
-    ) || has_code(error, "PreconditionFailed")
+    matches!(error, Error::AlreadyExists { .. } | Error::Precondition { .. })
+        || has_code(error, "PreconditionFailed")
 }
 
 pub(crate) fn has_code(error: &Error, code: &str) -> bool {
@@ -75,10 +73,7 @@ pub(crate) fn has_code(error: &Error, code: &str) -> bool {
 }
 
 pub(crate) fn is_bucket_missing(error: &Error) -> bool {
-    matches!(
-        answer(error).0.as_deref(),
-        Some("NoSuchBucket" | "ContainerNotFound")
-    )
+    matches!(answer(error).0.as_deref(), Some("NoSuchBucket" | "ContainerNotFound"))
 }
 
 /// The code and the message in the server's answer, or the last cause of another error: only these

@@ -21,10 +21,9 @@ impl Shape {
     fn check(self, setting: &'static str, value: Option<String>) -> Result<(), BackupError> {
         let Some(value) = value else { return Ok(()) };
         let (is_valid, help) = match self {
-            Self::Url => (
-                is_url(&value),
-                "write it as `https://HOST` or `https://HOST:PORT`, or unset it",
-            ),
+            Self::Url => {
+                (is_url(&value), "write it as `https://HOST` or `https://HOST:PORT`, or unset it")
+            }
             Self::Name => (
                 is_name(&value),
                 "use only letters, digits and hyphens, without spaces, quotes or line breaks",
@@ -51,8 +50,7 @@ fn is_url(text: &str) -> bool {
 }
 
 fn is_name(text: &str) -> bool {
-    text.chars()
-        .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+    text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
 }
 
 /// Ceph has `TENANT:BUCKET`, and Azure has `$root`.
@@ -67,29 +65,16 @@ pub(crate) fn is_credential(text: &str) -> bool {
 pub(crate) fn check_s3(builder: &AmazonS3Builder) -> Result<(), BackupError> {
     let settings = [
         (Aws::S3Endpoint, "`AWS_ENDPOINT_URL_S3`", Shape::Url),
-        (
-            Aws::Endpoint,
-            "`AWS_ENDPOINT_URL` or the profile's `endpoint_url`",
-            Shape::Url,
-        ),
-        (
-            Aws::Region,
-            "`AWS_REGION`, `AWS_DEFAULT_REGION` or the profile's `region`",
-            Shape::Name,
-        ),
+        (Aws::Endpoint, "`AWS_ENDPOINT_URL` or the profile's `endpoint_url`", Shape::Url),
+        (Aws::Region, "`AWS_REGION`, `AWS_DEFAULT_REGION` or the profile's `region`", Shape::Name),
         (Aws::AccessKeyId, "`AWS_ACCESS_KEY_ID`", Shape::Credential),
-        (
-            Aws::SecretAccessKey,
-            "`AWS_SECRET_ACCESS_KEY`",
-            Shape::Credential,
-        ),
+        (Aws::SecretAccessKey, "`AWS_SECRET_ACCESS_KEY`", Shape::Credential),
         (Aws::Token, "`AWS_SESSION_TOKEN`", Shape::Credential),
     ];
     // The general endpoint isn't used if there is one for S3.
     let has_own_endpoint = builder.get_config_value(&Aws::S3Endpoint).is_some();
-    let mut settings = settings
-        .into_iter()
-        .filter(|(key, ..)| !(has_own_endpoint && *key == Aws::Endpoint));
+    let mut settings =
+        settings.into_iter().filter(|(key, ..)| !(has_own_endpoint && *key == Aws::Endpoint));
     settings.try_for_each(|(key, name, shape)| shape.check(name, builder.get_config_value(&key)))
 }
 

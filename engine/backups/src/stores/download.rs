@@ -60,12 +60,7 @@ pub(crate) fn open_url(
         let (object, size) = open_object(url)?;
         return Ok((Box::new(object), size));
     };
-    let open = || {
-        download
-            .file
-            .reopen()
-            .and_then(|file| Ok((file.metadata()?.len(), file)))
-    };
+    let open = || download.file.reopen().and_then(|file| Ok((file.metadata()?.len(), file)));
     let (size, file) = open().map_err(|error| download.file.failed(error))?;
     Ok((Box::new(file), size))
 }

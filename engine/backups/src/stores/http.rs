@@ -56,15 +56,10 @@ struct Service {
 impl HttpService for Service {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let completes = request.method() == "POST"
-            && request
-                .uri()
-                .query()
-                .is_some_and(|query| query.contains("uploadId="));
+            && request.uri().query().is_some_and(|query| query.contains("uploadId="));
         if completes && self.completes_conditionally {
             // The signature doesn't have to cover it.
-            request
-                .headers_mut()
-                .insert("if-none-match", HeaderValue::from_static("*"));
+            request.headers_mut().insert("if-none-match", HeaderValue::from_static("*"));
         }
         let response = self.network.execute(request).await?;
         if response.status().is_success() {
@@ -88,10 +83,7 @@ pub(crate) async fn fulfilled_request() {
         }
     }
 
-    let service = Service {
-        network: HttpClient::new(Server),
-        completes_conditionally: false,
-    };
+    let service = Service { network: HttpClient::new(Server), completes_conditionally: false };
     let request = HttpRequest::new(Vec::new().into());
     service.call(request).await.unwrap();
 }

@@ -36,10 +36,7 @@ struct Known {
 impl Memory {
     /// For a command that doesn't need to see what others store while it runs.
     pub fn for_one_command() -> Self {
-        Self {
-            known: Some(Arc::default()),
-            ..Self::default()
-        }
+        Self { known: Some(Arc::default()), ..Self::default() }
     }
 
     /// Records the digests of the cluster's hosts that have answered.
@@ -58,10 +55,7 @@ impl Memory {
 
     /// None until the hosts were asked.
     pub(crate) fn machines(&self) -> Option<Vec<String>> {
-        self.machines
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.machines.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// What was found at this path, if it is a directory, an archive or a path on a host. One command
@@ -89,26 +83,17 @@ impl Memory {
 
     /// Whether this command has given up on a store that didn't respond.
     pub fn has_silent_store(&self) -> bool {
-        let all = self
-            .silent_stores
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let all = self.silent_stores.lock().unwrap_or_else(PoisonError::into_inner);
         !all.is_empty()
     }
 
     pub(crate) fn silence(&self, store: &Store) -> Option<Silence> {
-        let all = self
-            .silent_stores
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let all = self.silent_stores.lock().unwrap_or_else(PoisonError::into_inner);
         all.get(store.place()).cloned()
     }
 
     pub(crate) fn set_silence(&self, store: &Store, silence: Option<Silence>) {
-        let mut all = self
-            .silent_stores
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.silent_stores.lock().unwrap_or_else(PoisonError::into_inner);
         match silence {
             Some(silence) => all.insert(store.place().to_owned(), silence),
             None => all.remove(store.place()),
@@ -116,25 +101,18 @@ impl Memory {
     }
 
     fn known(&self, store: &Store) -> Option<MutexGuard<'_, Known>> {
-        let known = self
-            .known
-            .as_ref()
-            .filter(|_| matches!(store, Store::Bucket(_)))?;
+        let known = self.known.as_ref().filter(|_| matches!(store, Store::Bucket(_)))?;
         Some(known.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     pub(crate) fn prefixes(&self, store: &Store) -> Result<Vec<String>, BackupError> {
-        if let Some(known) = self
-            .known(store)
-            .and_then(|k| k.prefixes.get(store.place()).cloned())
+        if let Some(known) = self.known(store).and_then(|k| k.prefixes.get(store.place()).cloned())
         {
             return Ok(known);
         }
         let prefixes = store.prefixes()?;
         if let Some(mut known) = self.known(store) {
-            known
-                .prefixes
-                .insert(store.place().to_owned(), prefixes.clone());
+            known.prefixes.insert(store.place().to_owned(), prefixes.clone());
         }
         Ok(prefixes)
     }
@@ -155,10 +133,7 @@ impl Memory {
         read: impl FnOnce() -> Result<Option<Backup>, BackupError>,
     ) -> Result<Option<Backup>, BackupError> {
         let key = (store.path(id), is_signed);
-        if let Some(backup) = self
-            .known(store)
-            .and_then(|known| known.backups.get(&key).cloned())
-        {
+        if let Some(backup) = self.known(store).and_then(|known| known.backups.get(&key).cloned()) {
             return Ok(Some(backup));
         }
         let backup = read()?;

@@ -36,11 +36,9 @@ pub fn create_dir(dir: &Path) -> Result<(), BackupError> {
 /// or further down on the way to the directory.
 pub fn check_mounted(dir: &Path) -> Result<(), BackupError> {
     match missing_mount(dir, expected_mounts(Path::new("/")), is_mounted) {
-        Some(ExpectedMount { point, source, .. }) => Err(BackupError::NotMounted {
-            dir: dir.to_owned(),
-            point,
-            defined_in: source,
-        }),
+        Some(ExpectedMount { point, source, .. }) => {
+            Err(BackupError::NotMounted { dir: dir.to_owned(), point, defined_in: source })
+        }
         None => Ok(()),
     }
 }
@@ -70,14 +68,7 @@ fn resolve(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let real = path.ancestors().find_map(|above| {
         let rest = path.strip_prefix(above).ok()?.components();
-        Some(
-            above
-                .canonicalize()
-                .ok()?
-                .components()
-                .chain(rest)
-                .collect(),
-        )
+        Some(above.canonicalize().ok()?.components().chain(rest).collect())
     });
     real.unwrap_or(path)
 }
@@ -104,10 +95,7 @@ fn is_mounted(point: &Path) -> bool {
 fn expected_mounts(root: &Path) -> Vec<ExpectedMount> {
     let fstab = root.join("etc/fstab");
     let text = read(&fstab);
-    let mut all: Vec<_> = text
-        .lines()
-        .filter_map(|line| from_fstab(line, &fstab))
-        .collect();
+    let mut all: Vec<_> = text.lines().filter_map(|line| from_fstab(line, &fstab)).collect();
     for dir in UNIT_DIRS {
         for path in entries(&root.join(dir)) {
             if has_extension(&path, ["wants", "requires"]) {
@@ -149,9 +137,7 @@ fn from_unit(path: PathBuf, is_enabled: bool) -> Option<ExpectedMount> {
         return None;
     }
     Some(ExpectedMount {
-        point: value("Where")
-            .filter(|point| point.starts_with('/'))?
-            .into(),
+        point: value("Where").filter(|point| point.starts_with('/'))?.into(),
         source: path,
         is_mounted_at_boot: is_enabled,
     })
@@ -164,8 +150,7 @@ fn unescape(field: &str) -> PathBuf {
 }
 
 fn has_extension(path: &Path, wanted: [&str; 2]) -> bool {
-    path.extension()
-        .is_some_and(|found| wanted.iter().any(|one| found == *one))
+    path.extension().is_some_and(|found| wanted.iter().any(|one| found == *one))
 }
 
 fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
@@ -196,17 +181,8 @@ mod tests {
              //files/x @/my\\040share cifs\n/dev/sdb @/usb auto noauto\ntmpfs @/memory tmpfs\n/dev/sdc @/alias/disk xfs",
         );
         write("etc/systemd/system/a.mount", "[Mount]\nWhere=@/manual\n");
-        write(
-            "etc/systemd/system/b.target.wants/b.automount",
-            "[Automount]\nWhere = @/auto\n",
-        );
-        for used in [
-            "share/used",
-            "usb/used",
-            "manual/used",
-            "auto/used",
-            "real/used",
-        ] {
+        write("etc/systemd/system/b.target.wants/b.automount", "[Automount]\nWhere = @/auto\n");
+        for used in ["share/used", "usb/used", "manual/used", "auto/used", "real/used"] {
             write(&format!("{used}/a.db"), "");
         }
         std::os::unix::fs::symlink("share", root.join("link")).unwrap();

@@ -48,10 +48,7 @@ impl Backups {
             let answered = self.answered_requests();
             match receiver.recv_timeout(limit) {
                 Ok(Err(error @ BackupError::Bucket { code: None, .. })) => {
-                    break Silence {
-                        why: error.to_string(),
-                        help: error.help(),
-                    };
+                    break Silence { why: error.to_string(), help: error.help() };
                 }
                 Ok(answer) => return answer,
                 Err(RecvTimeoutError::Timeout) if self.answered_requests() > answered => {}
@@ -95,11 +92,7 @@ mod tests {
     const LIMIT: Duration = Duration::from_millis(500);
 
     fn backups(name: &str) -> Backups {
-        let cluster = Cluster {
-            name: name.to_owned(),
-            hosts: Vec::new(),
-            inventory: None,
-        };
+        let cluster = Cluster { name: name.to_owned(), hosts: Vec::new(), inventory: None };
         let store = Store::new(format!("s3://fleet/{name}"));
         Backups::new(store, cluster, BackupKeys::default())
     }

@@ -82,11 +82,7 @@ impl Upload {
 
     fn create(&mut self, key: Key, content: PutPayload) -> io::Result<()> {
         let client = Arc::clone(&self.client);
-        let mode = if self.is_conditional {
-            PutMode::Create
-        } else {
-            PutMode::Overwrite
-        };
+        let mode = if self.is_conditional { PutMode::Create } else { PutMode::Overwrite };
         let created = wait(async move { client.put_opts(&key, content, mode.into()).await });
         self.check(created?).map(drop)
     }

@@ -45,11 +45,8 @@ fn store() -> Backups {
 /// Random bytes, which can't be compressed: with 40 MB, they are sent in parts.
 fn random(size: usize) -> Vec<u8> {
     let mut content = vec![0; size];
-    std::io::Read::read_exact(
-        &mut std::fs::File::open("/dev/urandom").unwrap(),
-        &mut content,
-    )
-    .unwrap();
+    std::io::Read::read_exact(&mut std::fs::File::open("/dev/urandom").unwrap(), &mut content)
+        .unwrap();
     content
 }
 
@@ -87,27 +84,18 @@ fn saves_finds_and_removes() {
         new
     );
     let chosen = backups.choose(&Wanted::Latest, now()).unwrap().backup;
-    assert_eq!(
-        chosen.path,
-        PathBuf::from(format!("s3://lab/etcd/prod/{new}/snapshot.db.zst"))
-    );
+    assert_eq!(chosen.path, PathBuf::from(format!("s3://lab/etcd/prod/{new}/snapshot.db.zst")));
     assert!(read(&chosen.path) == content);
 
     // A run was killed while it saved one, long ago, and another is saving one now.
     let unfinished = ["2026-11-01T10-00-00Z-r1", "2026-12-17T23-00-00Z-r8"].map(|id| {
-        let file = server
-            .bucket("lab/etcd/prod")
-            .join(id)
-            .join("snapshot.db.zst");
+        let file = server.bucket("lab/etcd/prod").join(id).join("snapshot.db.zst");
         std::fs::create_dir(file.parent().unwrap()).unwrap();
         std::fs::File::create(&file).unwrap();
         file
     });
     let killed = std::fs::File::options().write(true).open(&unfinished[0]);
-    killed
-        .unwrap()
-        .set_modified(SystemTime::UNIX_EPOCH)
-        .unwrap();
+    killed.unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
     let rules: KeepRules = "all 1h".parse().unwrap();
     let pruned = backups.prune(&rules, now(), false).unwrap();
     assert_eq!(pruned.removed[0].id, old);
@@ -199,21 +187,11 @@ fn a_read_only_server_keeps_what_it_has() {
     server.is_read_only = true;
     server.run();
     let rules: KeepRules = "all 1h".parse().unwrap();
-    assert!(
-        backups
-            .prune(&rules, now(), false)
-            .unwrap()
-            .removed
-            .is_empty()
-    );
+    assert!(backups.prune(&rules, now(), false).unwrap().removed.is_empty());
     for size in [1000, 40_000_000] {
         let error = add_content(&backups, TIME, 7, &random(size)).unwrap_err();
         assert!(error.to_string().contains("AccessDenied"), "{error}");
-        assert!(
-            error
-                .help()
-                .starts_with("check what these credentials may do")
-        );
+        assert!(error.help().starts_with("check what these credentials may do"));
     }
     assert_eq!(valid_ids(&backups), [first]);
 }

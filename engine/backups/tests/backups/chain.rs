@@ -32,10 +32,7 @@ impl SignedStore {
 
     fn missing(&self) -> Vec<String> {
         let unusable = self.backups.list().unwrap().unusable;
-        assert!(
-            unusable.iter().all(|b| b.why.starts_with("it's missing")),
-            "{unusable:?}"
-        );
+        assert!(unusable.iter().all(|b| b.why.starts_with("it's missing")), "{unusable:?}");
         unusable.into_iter().map(|backup| backup.id).collect()
     }
 
@@ -62,10 +59,7 @@ impl SignedStore {
     fn assert_all_but_the_newest_would_be_missed(&self) {
         assert_eq!(self.missing(), [""; 0]);
         for backup in &self.backups.list().unwrap().backups[1..] {
-            assert_eq!(
-                self.without(&backup.id, || self.missing()),
-                [backup.id.as_str()]
-            );
+            assert_eq!(self.without(&backup.id, || self.missing()), [backup.id.as_str()]);
         }
     }
 }
@@ -87,10 +81,7 @@ fn pruning_leaves_no_gaps_and_hides_none() {
 
     let file = store.dir(&record).join("manifest.json");
     let text = fs::read_to_string(&file).unwrap();
-    assert!(
-        !text.contains("2026-12-01T10-"),
-        "records must not grow forever"
-    );
+    assert!(!text.contains("2026-12-01T10-"), "records must not grow forever");
     fs::write(file, text + " ").unwrap();
     assert_eq!(store.missing(), gaps);
 }

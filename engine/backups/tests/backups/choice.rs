@@ -169,13 +169,7 @@ fn each_operator_in_each_store() {
             if let Ok(listing) = backups.list() {
                 let own = &listing.backups;
                 let thinned = own.iter().filter(|b| listing.is_of_these_machines(b));
-                write!(
-                    text,
-                    "; own [{}], prunes [{}]",
-                    numbers(own),
-                    numbers(thinned)
-                )
-                .unwrap();
+                write!(text, "; own [{}], prunes [{}]", numbers(own), numbers(thinned)).unwrap();
             }
             let asks = backups.needs_machines().then_some("; asks the hosts");
             writeln!(text, "{}", asks.unwrap_or_default()).unwrap();
@@ -222,17 +216,11 @@ fn an_old_backup_is_found_behind_those_of_another_cluster() {
 fn a_backup_of_this_very_second_is_not_from_the_future() {
     let dir = store([OWN, OWN]);
     let at = |number| open(dir.path(), OWN).choose(&Wanted::Latest, minute(number));
-    assert_eq!(
-        [1, 2].map(|n| at(n).unwrap().backup.manifest.run),
-        ["1", "2"]
-    );
+    assert_eq!([1, 2].map(|n| at(n).unwrap().backup.manifest.run), ["1", "2"]);
 }
 
 fn listing(revisions: &str) -> (TempDir, Listing) {
-    let described: Vec<_> = revisions
-        .split("; ")
-        .map(|own| format!("{OWN} {own}"))
-        .collect();
+    let described: Vec<_> = revisions.split("; ").map(|own| format!("{OWN} {own}")).collect();
     let dir = store(described.iter().map(String::as_str));
     let listing = open(dir.path(), OWN).list().unwrap();
     (dir, listing)
@@ -241,10 +229,7 @@ fn listing(revisions: &str) -> (TempDir, Listing) {
 /// Revisions, with `*` if it can be restored as the latest, and `.` if it only ends a timeline.
 fn revisions(known: &[KnownBackup]) -> String {
     let text = |b: &KnownBackup| {
-        let (latest, end) = (
-            "*".repeat(b.is_latest.into()),
-            ".".repeat(b.ends_timeline.into()),
-        );
+        let (latest, end) = ("*".repeat(b.is_latest.into()), ".".repeat(b.ends_timeline.into()));
         format!("{}{latest}{end}", b.revision)
     };
     known.iter().map(text).collect::<Vec<_>>().join(" ")
@@ -258,11 +243,7 @@ fn a_recovery_considers_the_latest_backup_and_the_one_it_fell_from() {
         ("rev=7; rev=9; rev=5", "5 9", "5 9"),
         ("rev=9 damaged; rev=5", "5", "5 9"),
         ("rev=9; rev=5 id=c2 from=1", "5*", "5* 9."),
-        (
-            "rev=3 line=a; rev=4 line=a; rev=5 line=b; rev=6 line=c",
-            "6*",
-            "6* 5. 4.",
-        ),
+        ("rev=3 line=a; rev=4 line=a; rev=5 line=b; rev=6 line=c", "6*", "6* 5. 4."),
     ] {
         let ((_dir, listing), keys) = (listing(described), BackupKeys::default());
         let found = listing.clone().into_compared(&keys, |_| true);
@@ -275,9 +256,7 @@ fn a_recovery_considers_the_latest_backup_and_the_one_it_fell_from() {
 fn a_backup_is_not_the_latest_if_a_later_one_was_left_out() {
     let ((_dir, listing), keys) = (listing("rev=5; rev=9"), BackupKeys::default());
     for (before, compared) in [(1, ""), (2, "5"), (3, "9*")] {
-        let found = listing
-            .clone()
-            .into_compared_before(minute(before), &keys, |_| true);
+        let found = listing.clone().into_compared_before(minute(before), &keys, |_| true);
         assert_eq!(revisions(&found), compared, "before minute {before}");
     }
 }
@@ -306,10 +285,7 @@ fn a_plan_knows_a_backup_by_its_manifest() {
 fn timelines_of_earlier_releases_end_where_the_manifests_show_a_break() {
     let (_dir, listing) = listing("rev=5; rev=5; rev=4; rev=6 id=c2; rev=7 line=a; rev=3 line=a");
     let timelines = listing.timelines();
-    let all: Vec<_> = timelines
-        .iter()
-        .map(|own| numbers(own.backups.clone()))
-        .collect();
+    let all: Vec<_> = timelines.iter().map(|own| numbers(own.backups.clone())).collect();
     assert_eq!(all, ["6,5", "4", "3", "2,1"]);
     assert_eq!(numbers([timelines[0].first(), timelines[0].last()]), "5,6");
     assert_eq!(timelines[0].id(), "a");

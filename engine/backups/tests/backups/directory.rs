@@ -33,11 +33,7 @@ impl TestStore {
 
     fn ids(&self) -> Vec<String> {
         let listing = self.backups.list().unwrap();
-        listing
-            .backups
-            .into_iter()
-            .map(|backup| backup.id)
-            .collect()
+        listing.backups.into_iter().map(|backup| backup.id).collect()
     }
 
     fn snapshot(&self, id: &str) -> PathBuf {
@@ -45,11 +41,7 @@ impl TestStore {
     }
 
     fn latest(&self) -> String {
-        self.backups
-            .choose(&Wanted::Latest, now())
-            .unwrap()
-            .backup
-            .id
+        self.backups.choose(&Wanted::Latest, now()).unwrap().backup.id
     }
 
     /// All files, with their content.
@@ -87,30 +79,19 @@ fn finds_backups_by_time_name_and_run() {
         let Location::Store(wanted) = SnapshotName::from(text).location().clone() else {
             panic!("{text} is a path")
         };
-        store
-            .backups
-            .choose(&wanted, now())
-            .map(|chosen| chosen.backup.id)
+        store.backups.choose(&wanted, now()).map(|chosen| chosen.backup.id)
     };
     assert_eq!(choose("latest").unwrap(), new);
     assert_eq!(choose("2026-12-17T10:00Z").unwrap(), new);
     assert_eq!(choose("2026-12-17T10:59+01:00").unwrap(), old);
     assert_eq!(choose(&old).unwrap(), old);
     let none = choose("2026-12-16T09:59:59Z").unwrap_err().to_string();
-    assert!(
-        none.contains("no backup at or before 2026-12-16T09:59:59Z"),
-        "{none}"
-    );
+    assert!(none.contains("no backup at or before 2026-12-16T09:59:59Z"), "{none}");
 
     let of_run = RunBackup::parse(&store.dir.path().join("run=run-5")).unwrap();
     assert_eq!(of_run.find(&BackupKeys::default()).unwrap().id, old);
     assert_eq!(read(&of_run.path()), CONTENT);
-    assert_eq!(
-        Manifest::of(&of_run.path(), &BackupKeys::default())
-            .unwrap()
-            .revision,
-        5
-    );
+    assert_eq!(Manifest::of(&of_run.path(), &BackupKeys::default()).unwrap().revision, 5);
     assert!(
         PlainSnapshot::open(&store.dir.path().join("run=run-6"), &BackupKeys::default()).is_err()
     );
@@ -225,15 +206,9 @@ fn refuses_backups_of_other_clusters() {
 fn a_store_that_must_exist_is_not_created() {
     let dir = tempfile::tempdir().unwrap();
     let missing = dir.path().join("mnt");
-    let backups = Backups::new(
-        Store::existing(&missing),
-        Cluster::default(),
-        BackupKeys::default(),
-    );
-    assert!(matches!(
-        backups.new_backup("r"),
-        Err(BackupError::NoStore(_))
-    ));
+    let backups =
+        Backups::new(Store::existing(&missing), Cluster::default(), BackupKeys::default());
+    assert!(matches!(backups.new_backup("r"), Err(BackupError::NoStore(_))));
     assert!(!missing.exists());
 }
 
@@ -257,10 +232,7 @@ fn recognizes_compressed_files_by_content() {
 #[test]
 fn prunes_only_complete_backups_and_never_the_newest_good_one() {
     let store = TestStore::new();
-    let (old, good) = (
-        store.add("2026-12-01T10:00:00Z", 1),
-        store.add("2026-12-02T10:00:00Z", 2),
-    );
+    let (old, good) = (store.add("2026-12-01T10:00:00Z", 1), store.add("2026-12-02T10:00:00Z", 2));
     let damaged = store.add("2026-12-09T10:00:00Z", 3);
     let mut bytes = fs::read(store.snapshot(&damaged)).unwrap();
     bytes[20] ^= 1;
@@ -286,10 +258,7 @@ fn prunes_only_complete_backups_and_never_the_newest_good_one() {
     assert_eq!(store.latest(), good);
     assert_eq!(store.ids(), [damaged, good]);
     let is_left = |path: &PathBuf| !path.starts_with(store.dir.path().join(&old)) || *path == notes;
-    let expected: Vec<_> = before
-        .into_iter()
-        .filter(|(path, _)| is_left(path))
-        .collect();
+    let expected: Vec<_> = before.into_iter().filter(|(path, _)| is_left(path)).collect();
     assert_eq!(store.files(), expected);
 
     let early = "2026-12-08T11:00:00Z".parse().unwrap();
@@ -304,21 +273,14 @@ fn prune_removes_what_killed_runs_left_behind() {
     let dir = store.dir.path();
     let unfinished = dir.join("2026-11-01T10-00-00Z-r1");
     fs::create_dir(&unfinished).unwrap();
-    let leftovers = [
-        unfinished.join(".tmpabc.part"),
-        unfinished.join("snapshot.db.zst"),
-    ];
+    let leftovers = [unfinished.join(".tmpabc.part"), unfinished.join("snapshot.db.zst")];
     let kept = [unfinished.join("own.txt"), dir.join("own.part")];
     for path in leftovers.iter().chain(&kept) {
         let file = fs::File::create(path).unwrap();
-        file.set_modified(std::time::SystemTime::UNIX_EPOCH)
-            .unwrap();
+        file.set_modified(std::time::SystemTime::UNIX_EPOCH).unwrap();
     }
     let rules: KeepRules = "all 1h".parse().unwrap();
-    let mut pruned = store
-        .backups
-        .prune(&rules, Timestamp::now(), false)
-        .unwrap();
+    let mut pruned = store.backups.prune(&rules, Timestamp::now(), false).unwrap();
     pruned.leftovers.sort();
     assert_eq!(pruned.leftovers, leftovers);
     assert!(leftovers.iter().all(|path| !path.exists()));
@@ -375,10 +337,7 @@ fn refuses_rules_that_keep_nothing() {
         assert!(text.parse::<KeepRules>().is_err(), "{text}");
     }
     let error = "all 24h, dayly 3d".parse::<KeepRules>().unwrap_err();
-    assert_eq!(
-        error.to_string(),
-        "`dayly 3d` isn't a rule for backups to keep"
-    );
+    assert_eq!(error.to_string(), "`dayly 3d` isn't a rule for backups to keep");
 }
 
 #[test]
@@ -398,10 +357,7 @@ fn backups_of_a_newer_release_are_neither_passed_over_nor_removed() {
         choose(Wanted::Id(new)).unwrap_err(),
         store.backups.prune(&rules, now(), false).unwrap_err(),
     ] {
-        assert!(
-            error.to_string().contains("written by a newer runbook"),
-            "{error}"
-        );
+        assert!(error.to_string().contains("written by a newer runbook"), "{error}");
         assert!(error.help().contains("upgrade runbook"));
     }
     assert_eq!(store.files(), before);
@@ -416,20 +372,13 @@ fn a_safety_backup_displaces_no_backup_and_stays_for_two_weeks() {
     let safety = store.add("2026-12-01T10:00:00Z", 3);
     let manifest = store.dir.path().join(&safety).join("manifest.json");
     let text = fs::read_to_string(&manifest).unwrap();
-    fs::write(
-        manifest,
-        text.replace("run-3", "20261201T100000Z-restore-keys-0a1b2c"),
-    )
-    .unwrap();
+    fs::write(manifest, text.replace("run-3", "20261201T100000Z-restore-keys-0a1b2c")).unwrap();
     let choose = |wanted| store.backups.choose(&wanted, now()).unwrap().backup.id;
     assert_eq!(choose(Wanted::Latest), safety);
     assert_eq!(choose(Wanted::KeySource), source);
 
     let prune = |rules: &str| {
-        store
-            .backups
-            .prune(&rules.parse().unwrap(), now(), false)
-            .unwrap();
+        store.backups.prune(&rules.parse().unwrap(), now(), false).unwrap();
         store.ids()
     };
     let later = store.add("2026-12-15T10:00:00Z", 4);
@@ -461,11 +410,7 @@ fn reading_back_notices_other_content_and_a_changed_file() {
     }
     let stored = fs::read(&backup.path).unwrap();
     // Zeros after the last frame still unpack to the same content.
-    for changed in [
-        &stored[1..],
-        &stored[..9_000],
-        &[&stored[..], &[0]].concat(),
-    ] {
+    for changed in [&stored[1..], &stored[..9_000], &[&stored[..], &[0]].concat()] {
         fs::write(&backup.path, changed).unwrap();
         let error = unpacks_to(&content).unwrap_err().to_string();
         assert!(error.contains("has changed since it was stored"), "{error}");

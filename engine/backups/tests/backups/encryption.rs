@@ -45,9 +45,7 @@ impl Keys {
         let path = file.to_str().unwrap();
         run(
             "ssh-keygen",
-            &[
-                "-q", "-a", "1", "-t", kind, "-N", passphrase, "-C", "ops@lab", "-f", path,
-            ],
+            &["-q", "-a", "1", "-t", kind, "-N", passphrase, "-C", "ops@lab", "-f", path],
         );
         let public = fs::read_to_string(format!("{path}.pub")).unwrap();
         self.public.push(public.trim().to_owned());
@@ -66,10 +64,7 @@ impl Keys {
 }
 
 fn read(path: &Path, identity: Option<&Path>) -> Result<Vec<u8>, BackupError> {
-    let keys = BackupKeys {
-        identity: identity.map(Path::to_owned),
-        ..BackupKeys::default()
-    };
+    let keys = BackupKeys { identity: identity.map(Path::to_owned), ..BackupKeys::default() };
     let plain = PlainSnapshot::open(path, &keys)?;
     Ok(fs::read(plain.path()).unwrap())
 }
@@ -85,11 +80,7 @@ fn every_recipient_can_decrypt() {
     assert_eq!(backup.id, id);
     assert!(backup.path.ends_with("snapshot.db.zst.age"));
     assert_eq!(
-        Manifest::of(&backup.path, &BackupKeys::default())
-            .unwrap()
-            .stored
-            .unwrap()
-            .recipients,
+        Manifest::of(&backup.path, &BackupKeys::default()).unwrap().stored.unwrap().recipients,
         keys.public
     );
     let stored = fs::read(&backup.path).unwrap();
@@ -160,10 +151,7 @@ fn says_what_is_wrong_with_a_key() {
     for key in [&keys.public[5], &secret, "age1x"] {
         let backups = keys.store(&[keys.public[0].clone(), key.to_owned()]);
         let error = add(&backups, "2026-12-17T11:00:00Z", 8).unwrap_err();
-        assert!(
-            matches!(error, BackupError::InvalidRecipient { number: 2 }),
-            "{error}"
-        );
+        assert!(matches!(error, BackupError::InvalidRecipient { number: 2 }), "{error}");
         assert!(!format!("{error:?}{error}").contains(&secret));
         assert_eq!(backups.list().unwrap().backups.len(), 1);
     }
@@ -206,19 +194,13 @@ fn unlocks_keys_with_a_passphrase() {
 pub const WINDOWS: [fn(&Path); 2] = [
     |file| fs::write(file, marked(file)).unwrap(),
     |file| {
-        let bytes: Vec<_> = marked(file)
-            .encode_utf16()
-            .flat_map(u16::to_le_bytes)
-            .collect();
+        let bytes: Vec<_> = marked(file).encode_utf16().flat_map(u16::to_le_bytes).collect();
         fs::write(file, bytes).unwrap();
     },
 ];
 
 fn marked(file: &Path) -> String {
-    format!(
-        "\u{feff}{}",
-        fs::read_to_string(file).unwrap().replace('\n', "\r\n")
-    )
+    format!("\u{feff}{}", fs::read_to_string(file).unwrap().replace('\n', "\r\n"))
 }
 
 #[runbook_test::needs(tools)]
@@ -279,10 +261,7 @@ fn opens_a_key_whose_passphrase_includes_the_byte_order_mark() {
     let passphrase = keys.dir.path().join("passphrase");
     fs::write(&passphrase, "\u{feff}sesame\n").unwrap();
 
-    assert_eq!(
-        read_locked(&backup.path, &keys.files[3], &passphrase),
-        CONTENT
-    );
+    assert_eq!(read_locked(&backup.path, &keys.files[3], &passphrase), CONTENT);
 }
 
 fn read_locked(path: &Path, identity: &Path, passphrase: &Path) -> Vec<u8> {
@@ -337,10 +316,7 @@ fn a_plain_backup_only_follows_an_encrypted_one_on_purpose() {
 
     // Other recipients protect it no less.
     take(2, encrypting()).unwrap();
-    let on_purpose = BackupKeys {
-        may_drop_encryption: true,
-        ..BackupKeys::default()
-    };
+    let on_purpose = BackupKeys { may_drop_encryption: true, ..BackupKeys::default() };
     take(3, on_purpose).unwrap();
     take(4, BackupKeys::default()).unwrap();
 }

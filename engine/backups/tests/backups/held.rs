@@ -29,16 +29,9 @@ struct Recovery {
 impl Recovery {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let keys = BackupKeys {
-            held_dir: Some(dir.path().join("held")),
-            ..BackupKeys::default()
-        };
+        let keys = BackupKeys { held_dir: Some(dir.path().join("held")), ..BackupKeys::default() };
         let snapshot = Stores::new().sites[0].data.snapshot();
-        Self {
-            dir,
-            keys,
-            snapshot,
-        }
+        Self { dir, keys, snapshot }
     }
 
     fn store_dir(&self) -> PathBuf {
@@ -114,10 +107,7 @@ fn stays_if_the_store_is_missing() {
     let mut recovery = Recovery::new();
     recovery.keys.has_named_store = true;
     let held = recovery.hold();
-    assert!(matches!(
-        recovery.store(&held),
-        Err(BackupError::NoStore(_))
-    ));
+    assert!(matches!(recovery.store(&held), Err(BackupError::NoStore(_))));
     assert!(!recovery.store_dir().exists());
     assert_eq!(fs::read(held.file()).unwrap(), recovery.snapshot);
 }
@@ -173,10 +163,7 @@ fn is_stored_once_and_stays_if_that_backup_is_corrupt() {
     assert_eq!(recovery.store(&recovery.hold()).unwrap().id, first.id);
 
     fs::write(&first.path, vec![0; fs::read(&first.path).unwrap().len()]).unwrap();
-    assert!(matches!(
-        recovery.store(&recovery.hold()),
-        Err(BackupError::Unusable(_))
-    ));
+    assert!(matches!(recovery.store(&recovery.hold()), Err(BackupError::Unusable(_))));
     assert_eq!(recovery.private_files(), 2);
 }
 
@@ -200,16 +187,8 @@ fn a_silent_store_is_only_waited_for_once() {
     let store = backups(dir.path(), "prod", &HOSTS);
     let (_never, answer) = channel::<()>();
     let silent = store.promptly(move |_| Ok(answer.recv().ok()));
-    assert!(
-        silent
-            .unwrap_err()
-            .to_string()
-            .ends_with("gave no response within 5 s")
-    );
-    assert!(matches!(
-        store.promptly(|_| Ok(())),
-        Err(BackupError::Silent(_))
-    ));
+    assert!(silent.unwrap_err().to_string().ends_with("gave no response within 5 s"));
+    assert!(matches!(store.promptly(|_| Ok(())), Err(BackupError::Silent(_))));
 
     store.list().unwrap();
     store.promptly(|_| Ok(())).unwrap();

@@ -57,13 +57,7 @@ fn add_content(
     revision: i64,
     content: &[u8],
 ) -> Result<String, BackupError> {
-    add_from(
-        backups,
-        &["10.0.0.2", "10.0.0.3"],
-        taken_at,
-        revision,
-        content,
-    )
+    add_from(backups, &["10.0.0.2", "10.0.0.3"], taken_at, revision, content)
 }
 
 /// Stores a backup of a cluster on these hosts.

@@ -22,11 +22,7 @@ struct Node {
 
 impl Node {
     fn new(id: u64) -> Self {
-        Self {
-            id,
-            machine: format!("m{id}"),
-            address: format!("10.0.0.{id}"),
-        }
+        Self { id, machine: format!("m{id}"), address: format!("10.0.0.{id}") }
     }
 
     fn known(&self) -> MemberMachine {
@@ -69,10 +65,7 @@ impl Site {
     fn new() -> Self {
         let nodes: Vec<_> = (1..=3).map(Node::new).collect();
         let members = nodes.iter().map(Node::known);
-        let roster = Roster {
-            cluster_id: "c1".to_owned(),
-            members: members.collect(),
-        };
+        let roster = Roster { cluster_id: "c1".to_owned(), members: members.collect() };
         Self {
             cluster_id: "c1",
             nodes,
@@ -81,10 +74,7 @@ impl Site {
             was_restored: false,
             serving: None,
             stores_client_urls: true,
-            file: JobFile {
-                roster,
-                ..JobFile::default()
-            },
+            file: JobFile { roster, ..JobFile::default() },
         }
     }
 
@@ -178,11 +168,7 @@ impl SharedStore {
             machine: site.nodes[at].machine.clone(),
             found: FoundMembers {
                 bypassed: site.serving.map(|_| site.nodes[at].known()),
-                client_urls: site
-                    .nodes
-                    .iter()
-                    .flat_map(|node| node.known().client_urls)
-                    .collect(),
+                client_urls: site.nodes.iter().flat_map(|node| node.known().client_urls).collect(),
             },
         };
         let mut listed: Vec<_> = site.nodes.iter().map(Node::listed).collect();
@@ -259,10 +245,7 @@ fn a_job_knows_members_on_whose_nodes_no_job_has_run() {
     store.back_up(&mut site, 0);
 
     let job = NodeJob {
-        file: JobFile {
-            inventory: Some("/checkout/prod.inv".to_owned()),
-            ..site.file.clone()
-        },
+        file: JobFile { inventory: Some("/checkout/prod.inv".to_owned()), ..site.file.clone() },
         object: None,
         machine: "m1".to_owned(),
         found: FoundMembers::default(),

@@ -31,11 +31,7 @@ fn add(dir: &Path, hour: u8, cluster_id: &str, source: Option<(&str, &str)>) -> 
         taken_at: format!("2026-12-17T{hour:02}:00:00Z"),
         ..Manifest::default()
     };
-    let backups = open(
-        dir,
-        source.map_or("", |(inventory, _)| inventory),
-        "10.0.0.1",
-    );
+    let backups = open(dir, source.map_or("", |(inventory, _)| inventory), "10.0.0.1");
     backups.add(&mut file, manifest).unwrap().id
 }
 
@@ -56,10 +52,7 @@ fn each_cluster_lists_chooses_and_prunes_its_own() {
     let third = add(dir, 5, "a3", Some(("laptop/prod", "m2")));
     let of_staging = add(dir, 9, "b1", Some(("staging", "m9")));
 
-    let (prod, staging) = (
-        open(dir, "prod", "10.0.0.1"),
-        open(dir, "staging", "10.0.0.1"),
-    );
+    let (prod, staging) = (open(dir, "prod", "10.0.0.1"), open(dir, "staging", "10.0.0.1"));
     assert_eq!(ids(&prod), [third.as_str(), &second, &first, &old_prod]);
     let chosen = prod.choose(&Wanted::Latest, now()).unwrap();
     assert_eq!(chosen.backup.id, third);
@@ -138,11 +131,7 @@ fn backups_from_before_a_disaster_count_unless_their_cluster_lives_on() {
     add(dir, 4, "a1", old);
     own.keys().memory.set_machines(vec!["m2".to_owned()]);
     assert_eq!(ids(&own), [new]);
-    let third = open(
-        dir,
-        &checkout(&top.path().join("third"), "prod.inv"),
-        "10.7.7.7",
-    );
+    let third = open(dir, &checkout(&top.path().join("third"), "prod.inv"), "10.7.7.7");
     assert!(matches!(
         third.choose(&Wanted::Latest, now()),
         Err(BackupError::SeveralClusters { .. })

@@ -17,20 +17,12 @@ fn with_gap() -> Stores {
 
 /// The number of the backup.
 fn chosen(stores: &Stores, wanted: &Wanted, revision: i64) -> Result<usize, BackupError> {
-    let chosen = stores
-        .open(0)
-        .choose_for_revision(wanted, Some(revision), stores.now())?;
-    Ok(stores
-        .saved
-        .iter()
-        .position(|saved| saved.id == chosen.backup.id)
-        .unwrap())
+    let chosen = stores.open(0).choose_for_revision(wanted, Some(revision), stores.now())?;
+    Ok(stores.saved.iter().position(|saved| saved.id == chosen.backup.id).unwrap())
 }
 
 fn refusal(stores: &Stores, revision: i64) -> String {
-    chosen(stores, &Wanted::Latest, revision)
-        .unwrap_err()
-        .to_string()
+    chosen(stores, &Wanted::Latest, revision).unwrap_err().to_string()
 }
 
 #[test]
@@ -38,26 +30,18 @@ fn a_revision_chooses_the_latest_backup_or_else_the_first_one_that_has_it() {
     let stores = with_gap();
     let listing = stores.open(0).list().unwrap();
     let manifests = listing.backups.iter().map(|backup| &backup.manifest);
-    let ranges: Vec<_> = manifests
-        .map(|m| (m.oldest_revision().unwrap(), m.last_revision()))
-        .collect();
+    let ranges: Vec<_> =
+        manifests.map(|m| (m.oldest_revision().unwrap(), m.last_revision())).collect();
     assert_eq!(ranges, [(8, 9), (3, 5), (1, 3)]);
     for (revision, backup) in [(1, 0), (3, 0), (4, 1), (8, 2), (9, 2)] {
-        assert_eq!(
-            chosen(&stores, &Wanted::Latest, revision).unwrap(),
-            backup,
-            "{revision}"
-        );
+        assert_eq!(chosen(&stores, &Wanted::Latest, revision).unwrap(), backup, "{revision}");
     }
 }
 
 #[test]
 fn a_named_backup_is_never_replaced() {
     let stores = with_gap();
-    for wanted in [
-        Wanted::Id(stores.saved[2].id.clone()),
-        Wanted::Until(stores.now()),
-    ] {
+    for wanted in [Wanted::Id(stores.saved[2].id.clone()), Wanted::Until(stores.now())] {
         assert_eq!(chosen(&stores, &wanted, 2).unwrap(), 2);
     }
 }
@@ -75,51 +59,21 @@ fn a_missing_revision_gets_its_neighbors() {
 #[test]
 fn a_revision_of_an_earlier_timeline_is_only_mentioned() {
     let mut stores = Stores::new();
-    stores.run(
-        0,
-        &[
-            Put(1),
-            Backup(1),
-            Put(2),
-            Put(3),
-            Backup(1),
-            RestoreByHand(0),
-        ],
-    );
+    stores.run(0, &[Put(1), Backup(1), Put(2), Put(3), Backup(1), RestoreByHand(0)]);
     stores.run(0, &[Put(4), Put(5), Put(6), Compact, Backup(1)]);
     let text = refusal(&stores, 5);
-    let other = format!(
-        "`{}` of another timeline has a revision 5",
-        stores.saved[1].id
-    );
-    assert!(
-        text.contains("after it is 7") && text.ends_with(&other),
-        "{text}"
-    );
+    let other = format!("`{}` of another timeline has a revision 5", stores.saved[1].id);
+    assert!(text.contains("after it is 7") && text.ends_with(&other), "{text}");
 }
 
 #[test]
 fn a_corrupt_backup_is_skipped_or_reported() {
     let mut stores = Stores::new();
     stores.run(0, &[Put(1), Backup(1), DamageLastBackup, Put(2), Backup(1)]);
-    stores.run(
-        0,
-        &[
-            Compact,
-            Put(3),
-            Backup(1),
-            DamageLastBackup,
-            Put(4),
-            Compact,
-            Backup(1),
-        ],
-    );
+    stores.run(0, &[Compact, Put(3), Backup(1), DamageLastBackup, Put(4), Compact, Backup(1)]);
     assert_eq!(chosen(&stores, &Wanted::Latest, 2).unwrap(), 1);
     let text = refusal(&stores, 5);
-    assert!(
-        text.contains(&format!("`{}` may have it", stores.saved[2].id)),
-        "{text}"
-    );
+    assert!(text.contains(&format!("`{}` may have it", stores.saved[2].id)), "{text}");
 }
 
 #[test]

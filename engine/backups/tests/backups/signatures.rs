@@ -40,14 +40,8 @@ impl Signing {
     fn create_key(&self, name: &str, kind: &str) -> String {
         let path = self.path(name);
         let path = path.to_str().unwrap();
-        run(
-            "ssh-keygen",
-            &["-q", "-t", kind, "-N", "", "-C", "", "-f", path],
-        );
-        fs::read_to_string(format!("{path}.pub"))
-            .unwrap()
-            .trim()
-            .to_owned()
+        run("ssh-keygen", &["-q", "-t", kind, "-N", "", "-C", "", "-f", path]);
+        fs::read_to_string(format!("{path}.pub")).unwrap().trim().to_owned()
     }
 
     fn allow(&self, signers: &str) {
@@ -116,10 +110,7 @@ fn ssh_keygen_accepts_our_signatures_and_we_accept_its() {
         let sign = |namespace| {
             let _ = fs::remove_file(&signature);
             let (key, manifest) = (key.to_str().unwrap(), manifest.to_str().unwrap());
-            run(
-                "ssh-keygen",
-                &["-q", "-Y", "sign", "-n", namespace, "-f", key, manifest],
-            );
+            run("ssh-keygen", &["-q", "-Y", "sign", "-n", namespace, "-f", key, manifest]);
         };
         sign("file");
         assert_eq!(why_unusable(&backups), "its manifest isn't what was signed");
@@ -142,10 +133,7 @@ fn signers_are_read_as_by_ssh_keygen() {
         ("a@b cert-authority KEY", false),
         ("a@b valid-before=\"20261217100001Z\" KEY", true),
         ("a@b valid-before=\"20261217Z\" KEY", false),
-        (
-            "a@b valid-after=\"202612171000Z\",valid-before=\"20270101\" KEY",
-            true,
-        ),
+        ("a@b valid-after=\"202612171000Z\",valid-before=\"20270101\" KEY", true),
         ("a@b valid-after=\"202612171001Z\" KEY", false),
         ("a@b valid-before=\"20261217100000Z\" KEY", true),
         ("a@b namespaces=\"runbook-*\" KEY", true),
@@ -157,11 +145,7 @@ fn signers_are_read_as_by_ssh_keygen() {
     ];
     for (signers, is_allowed) in cases {
         signing.allow(&signers.replace("KEY", key.trim()).replace("OTHER", &other));
-        assert_eq!(
-            signing.ssh_keygen_accepts(&id, "a@b"),
-            is_allowed,
-            "{signers}"
-        );
+        assert_eq!(signing.ssh_keygen_accepts(&id, "a@b"), is_allowed, "{signers}");
         if is_allowed {
             assert_eq!(backups.list().unwrap().backups.len(), 1, "{signers}");
         } else {
@@ -169,33 +153,20 @@ fn signers_are_read_as_by_ssh_keygen() {
             assert!(why.starts_with("it's signed with the key SHA256:"), "{why}");
         }
     }
-    for options in [
-        "nonsense",
-        "namespaces=runbook-backup",
-        "valid-after=\"2026\"",
-    ] {
+    for options in ["nonsense", "namespaces=runbook-backup", "valid-after=\"2026\""] {
         signing.allow(&format!("a@b {options} {key}"));
         assert!(!signing.ssh_keygen_accepts(&id, "a@b"), "{options}");
         let error = backups.list().unwrap_err();
-        assert!(
-            matches!(error, BackupError::InvalidSigner { line: 1, .. }),
-            "{error}"
-        );
+        assert!(matches!(error, BackupError::InvalidSigner { line: 1, .. }), "{error}");
     }
 
     // A backup that would be refused isn't saved.
     signing.allow(&format!("a@b valid-before=\"20200101\" {key}"));
     let error = backups.new_backup("r").unwrap_err();
-    assert!(
-        matches!(error, BackupError::ExpiredSigner { .. }),
-        "{error}"
-    );
+    assert!(matches!(error, BackupError::ExpiredSigner { .. }), "{error}");
     signing.allow(&format!("a@b {other}\n"));
     let error = backups.new_backup("r").unwrap_err();
-    assert!(
-        matches!(error, BackupError::UnknownSigner { .. }),
-        "{error}"
-    );
+    assert!(matches!(error, BackupError::UnknownSigner { .. }), "{error}");
     let mut keys = signing.keys.clone();
     keys.signing_key = None;
     let error = backups_with(&signing.path("store"), "prod", &HOSTS, keys).new_backup("r");
@@ -285,22 +256,14 @@ impl Original {
         });
         let backups = listed.collect();
         let other = (ids[2].clone(), read(&ids[2], "other"));
-        Self {
-            signing,
-            ids,
-            backups,
-            other,
-        }
+        Self { signing, ids, backups, other }
     }
 
     /// The file of one of the backups, as it was saved.
     fn file(&self, index: usize) -> PathBuf {
         let id = index / FILES.len();
         let store = if id == 2 { "other" } else { "own" };
-        self.signing
-            .path(store)
-            .join(&self.ids[id])
-            .join(FILES[index % FILES.len()])
+        self.signing.path(store).join(&self.ids[id]).join(FILES[index % FILES.len()])
     }
 
     fn apply(&self, store: &Path, manipulation: &Manipulation) {

@@ -40,30 +40,18 @@ impl Data {
     }
 
     fn compact(&mut self) {
-        let last: BTreeMap<_, _> = self
-            .records
-            .iter()
-            .map(|(at, record)| (record.0, *at))
-            .collect();
-        self.records
-            .retain(|at, record| last[&record.0] == *at && record.2 > 0);
+        let last: BTreeMap<_, _> =
+            self.records.iter().map(|(at, record)| (record.0, *at)).collect();
+        self.records.retain(|at, record| last[&record.0] == *at && record.2 > 0);
         self.compacted = self.revision;
     }
 
     pub fn snapshot(&self) -> Vec<u8> {
         let entries =
-            self.records
-                .iter()
-                .map(|(&at, &(key, created, version, value))| match version {
-                    0 => (
-                        [revision(at, 0), b"t".to_vec()].concat(),
-                        record(&[key], 0, 0, 0, b""),
-                    ),
-                    _ => (
-                        revision(at, 0),
-                        record(&[key], created, at, version, &value.to_be_bytes()),
-                    ),
-                });
+            self.records.iter().map(|(&at, &(key, created, version, value))| match version {
+                0 => ([revision(at, 0), b"t".to_vec()].concat(), record(&[key], 0, 0, 0, b"")),
+                _ => (revision(at, 0), record(&[key], created, at, version, &value.to_be_bytes())),
+            });
         let mut buckets = etcd(entries.collect());
         for (name, value) in buckets.get_mut(&b"meta"[..]).unwrap() {
             if name == b"consistent_index" {
@@ -209,11 +197,7 @@ impl Stores {
         ) {
             site.restarts.push(self.hour);
         }
-        let mut own = self
-            .saved
-            .iter()
-            .enumerate()
-            .filter(|(_, saved)| saved.owner == owner);
+        let mut own = self.saved.iter().enumerate().filter(|(_, saved)| saved.owner == owner);
         match event {
             Event::RestartAll => {}
             Event::WorkQueue => {
@@ -323,17 +307,12 @@ impl Stores {
 
     /// The numbers of the backups that are still there.
     pub fn left(&self) -> Vec<usize> {
-        (0..self.saved.len())
-            .filter(|at| self.saved[*at].file.exists())
-            .collect()
+        (0..self.saved.len()).filter(|at| self.saved[*at].file.exists()).collect()
     }
 
     pub fn prune(&self, owner: usize) {
         let prune =
-            || match self
-                .open(owner)
-                .prune(&self.rules.0.parse().unwrap(), self.now(), false)
-            {
+            || match self.open(owner).prune(&self.rules.0.parse().unwrap(), self.now(), false) {
                 Ok(_)
                 | Err(BackupError::AllUnusable { .. } | BackupError::SeveralClusters { .. }) => {
                     self.left()
@@ -341,17 +320,8 @@ impl Stores {
                 Err(error) => panic!("{error}"),
             };
         let (before, after) = (self.left(), prune());
-        let own = || {
-            after
-                .iter()
-                .map(|at| &self.saved[*at])
-                .filter(|saved| saved.owner == owner)
-        };
-        for gone in before
-            .iter()
-            .filter(|at| !after.contains(at))
-            .map(|at| &self.saved[*at])
-        {
+        let own = || after.iter().map(|at| &self.saved[*at]).filter(|saved| saved.owner == owner);
+        for gone in before.iter().filter(|at| !after.contains(at)).map(|at| &self.saved[*at]) {
             assert_eq!(gone.owner, owner, "{} is of other machines", gone.id);
             let is_continued = own().any(|later| {
                 later.hour > gone.hour

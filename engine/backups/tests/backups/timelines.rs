@@ -110,10 +110,7 @@ fn only_the_first_routine_backup_after_a_loss_reports_it() {
 
 #[test]
 fn the_last_backup_of_an_earlier_release_before_a_loss_stays_for_the_longest_period() {
-    let mut stores = Stores {
-        is_earlier_release: true,
-        ..Stores::new()
-    };
+    let mut stores = Stores { is_earlier_release: true, ..Stores::new() };
     stores.run(0, &[Backup(1), Put(1), Backup(1), StartEmpty, Backup(1)]);
     stores.run(0, &[Put(2), Put(2), Compact, Backup(1), Backup(3), Prune]);
     assert_eq!(stores.left(), [1, 2, 4]);
@@ -124,28 +121,18 @@ fn the_last_backup_of_an_earlier_release_before_a_loss_stays_for_the_longest_per
 #[test]
 fn an_old_timeline_stays_the_clusters_after_all_members_were_replaced() {
     // The manifests prove the loss of an emptied cluster, so its old timeline never expires.
-    for (end, expires) in [
-        (StartEmpty, false),
-        (Restore(0), true),
-        (Event::RestoreByHand(0), true),
-    ] {
+    for (end, expires) in [(StartEmpty, false), (Restore(0), true), (Event::RestoreByHand(0), true)]
+    {
         for (replacements, prunes_often) in [(2, false), (3, false), (3, true), (7, true)] {
             let mut stores = Stores::new();
             stores.run(0, &[Backup(1), end, Put(1), Put(1), Backup(1)]);
             for _ in 0..replacements {
-                stores.run(
-                    0,
-                    &[ReplaceMember, if prunes_often { Prune } else { Compact }],
-                );
+                stores.run(0, &[ReplaceMember, if prunes_often { Prune } else { Compact }]);
             }
             stores.run(0, &[Backup(3), Backup(3), Prune]);
             let connecting = usize::from(replacements >= 3);
             assert_eq!(stores.left()[0], 0, "{end:?} {replacements}");
-            assert_eq!(
-                stores.left().len(),
-                2 + connecting,
-                "{end:?} {replacements}"
-            );
+            assert_eq!(stores.left().len(), 2 + connecting, "{end:?} {replacements}");
             stores.run(0, &[Backup(48), Backup(48), Backup(48), Prune]);
             let mut left = stores.left();
             let newest = left.split_off(left.len() - 2);
@@ -171,10 +158,7 @@ fn reinstalled_hosts_keep_their_predecessors_after_all_members_were_replaced() {
 /// [`Stores::prune`] checks that a second `prune` removes nothing more.
 #[test]
 fn a_backup_of_an_earlier_release_does_not_prolong_a_possible_drill() {
-    let mut stores = Stores {
-        rules: ("daily 3d, monthly 1m", 30 * 24),
-        ..Stores::new()
-    };
+    let mut stores = Stores { rules: ("daily 3d, monthly 1m", 30 * 24), ..Stores::new() };
     stores.run(0, &[Backup(24), Backup(24), Event::Reinstall]);
     for day in 1..=9 {
         stores.is_earlier_release = day == 6;
@@ -193,12 +177,8 @@ fn new_machines_take_the_only_line_and_a_person_chooses_between_two() {
     assert_eq!(stores.latest(&stores.open(0)).unwrap(), 1);
     // The first cluster goes on, so the restore was a drill.
     stores.run(0, &[Backup(1)]);
-    assert!(matches!(
-        stores.latest(&new),
-        Err(BackupError::SeveralClusters { .. })
-    ));
-    new.choose(&Wanted::Id(stores.saved[3].id.clone()), stores.now())
-        .unwrap();
+    assert!(matches!(stores.latest(&new), Err(BackupError::SeveralClusters { .. })));
+    new.choose(&Wanted::Id(stores.saved[3].id.clone()), stores.now()).unwrap();
     // The hosts outrank any address.
     let moved = stores.open(1);
     moved.keys().memory.set_machines(vec!["a2".to_owned()]);
@@ -211,18 +191,10 @@ fn another_timeline_goes_only_by_its_name() {
     stores.run(1, &[Backup(1), Backup(3)]);
     stores.run(0, &[Backup(100), Prune]);
     let backups = stores.open(0);
-    let ids: Vec<_> = backups
-        .list()
-        .unwrap()
-        .timelines()
-        .iter()
-        .map(|timeline| timeline.id())
-        .collect();
+    let ids: Vec<_> =
+        backups.list().unwrap().timelines().iter().map(|timeline| timeline.id()).collect();
     assert_eq!(BTreeSet::from_iter(&ids).len(), 2);
-    assert!(matches!(
-        backups.remove_timelines(&ids, false),
-        Err(BackupError::CurrentTimeline(_))
-    ));
+    assert!(matches!(backups.remove_timelines(&ids, false), Err(BackupError::CurrentTimeline(_))));
     assert!(matches!(
         backups.remove_timelines(&["typo".into()], false),
         Err(BackupError::NoTimeline(_))
@@ -239,20 +211,14 @@ fn latest_is_suspect_after_an_empty_deploy_on_other_machines() {
     stores.run(0, &[Put(1), Backup(1)]);
     stores.sites[1].cluster_id = 7;
     stores.run(1, &[Backup(1)]);
-    let chosen = stores
-        .open(1)
-        .choose(&Wanted::Latest, stores.now())
-        .unwrap();
+    let chosen = stores.open(1).choose(&Wanted::Latest, stores.now()).unwrap();
     assert_eq!(chosen.fell_from.unwrap().id(), stores.saved[0].id);
 }
 
 /// [`Stores::prune`] checks that the last backup before a loss stays. Each day's number chooses an event.
 fn hourly_backups_stay_bounded(days: &[usize]) {
     use Event::{Reinstall, ResetToImage, RestartAll, WorkQueue};
-    let mut stores = Stores {
-        rules: ("all 1h, daily 2d, monthly 2m", 60 * 24),
-        ..Stores::new()
-    };
+    let mut stores = Stores { rules: ("all 1h, daily 2d, monthly 2m", 60 * 24), ..Stores::new() };
     let mut reinstalls = Vec::new();
     // The hours of the last backups before the losses that no restore has followed.
     let mut unsettled = Vec::new();
@@ -260,15 +226,8 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
         for hour in 0..24 {
             (stores.lacks_notes, stores.is_earlier_release) =
                 (draw == 0 && hour < 5, draw == 1 && hour < 5);
-            let lock = if hour % 3 == 0 {
-                Delete(b'l')
-            } else {
-                Put(b'l')
-            };
-            stores.run(
-                0,
-                &[Put(b'z'), WorkQueue, Delete(b'l'), lock, Compact, Backup(1)],
-            );
+            let lock = if hour % 3 == 0 { Delete(b'l') } else { Put(b'l') };
+            stores.run(0, &[Put(b'z'), WorkQueue, Delete(b'l'), lock, Compact, Backup(1)]);
             if hour % 6 == 5 {
                 stores.prune(0);
                 stores.saved.retain(|saved| saved.file.exists());
@@ -276,36 +235,25 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
         }
         let left = stores.saved.iter().filter(|saved| saved.owner == 0);
         let left: Vec<_> = left.map(|saved| saved.hour).collect();
-        let restarts = stores.sites[0]
-            .restarts
-            .iter()
-            .filter(|hour| **hour > stores.hour - 62 * 24);
+        let restarts =
+            stores.sites[0].restarts.iter().filter(|hour| **hour > stores.hour - 62 * 24);
         let restarts: Vec<_> = restarts.collect();
         // The last backup before a loss doesn't expire until a restore, or while its revision is higher.
         let is_old = |saved: &Saved| saved.hour <= stores.hour - 62 * 24;
         let is_higher = |saved: &Saved| saved.site.data.revision > stores.sites[0].data.revision;
         let is_unsettled = |saved: &Saved| unsettled.contains(&saved.hour);
         let is_overdue = |saved: &Saved| is_old(saved) && (is_higher(saved) || is_unsettled(saved));
-        let old = || {
-            stores
-                .saved
-                .iter()
-                .filter(|saved| saved.owner == 0 && is_old(saved))
-        };
+        let old = || stores.saved.iter().filter(|saved| saved.owner == 0 && is_old(saved));
         let highest = old().filter(|saved| is_unsettled(saved)).count()
             + usize::from(old().any(|saved| is_higher(saved) && !is_unsettled(saved)));
         // New hosts may be a drill at first, so the old ones keep their own four.
-        let drills = reinstalls
-            .iter()
-            .filter(|hour| stores.hour - **hour < 9 * 24);
+        let drills = reinstalls.iter().filter(|hour| stores.hour - **hour < 9 * 24);
         // A backup also stays while it connects a later one with an earlier one that hasn't expired.
         let is_current = |saved: &Saved| saved.hour > stores.hour - 62 * 24 || is_overdue(saved);
         let own = stores.saved.iter().filter(|saved| saved.owner == 0);
         let own: Vec<_> = own.skip_while(|saved| !is_current(saved)).collect();
-        let connecting = own
-            .windows(3)
-            .filter(|three| !three[2].site.is_successor_of(&three[0].site))
-            .count();
+        let connecting =
+            own.windows(3).filter(|three| !three[2].site.is_successor_of(&three[0].site)).count();
         assert!(
             left.len() <= 4 * (1 + drills.count()) + restarts.len() + highest + connecting,
             "backups of the hours {left:?}, after restarts at {restarts:?}"
@@ -314,10 +262,9 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
             unsettled.push(stores.hour);
         }
         match draw {
-            2..=5 => stores.apply(
-                0,
-                [RestartAll, StartEmpty, ResetToImage, ReplaceMember][draw - 2],
-            ),
+            2..=5 => {
+                stores.apply(0, [RestartAll, StartEmpty, ResetToImage, ReplaceMember][draw - 2])
+            }
             6 => stores.run(1, &[Restore(stores.saved.len() - 1), Backup(1), Prune]),
             7 => {
                 stores.apply(0, Reinstall);
@@ -356,15 +303,10 @@ fn a_store_stays_bounded_if_all_members_are_replaced_after_a_loss() {
 
 #[test]
 fn a_queue_is_thinned_while_a_member_keeps_running() {
-    for (lacks_notes, last, left) in [
-        (false, Compact, &[3][..]),
-        (true, Compact, &[3]),
-        (false, Event::RestartAll, &[2, 3]),
-    ] {
-        let mut stores = Stores {
-            lacks_notes,
-            ..Stores::new()
-        };
+    for (lacks_notes, last, left) in
+        [(false, Compact, &[3][..]), (true, Compact, &[3]), (false, Event::RestartAll, &[2, 3])]
+    {
+        let mut stores = Stores { lacks_notes, ..Stores::new() };
         stores.run(0, &[Event::WorkQueue, Compact, Backup(1)].repeat(3));
         stores.lacks_notes = false;
         stores.run(0, &[last, Event::WorkQueue, Compact, Backup(3), Prune]);
@@ -375,41 +317,20 @@ fn a_queue_is_thinned_while_a_member_keeps_running() {
 #[test]
 fn evidence_of_a_loss_makes_latest_ask_until_a_restore_but_doubt_only_keeps_a_backup() {
     let suspect = |stores: &Stores| {
-        stores
-            .open(0)
-            .choose(&Wanted::Latest, stores.now())
-            .unwrap()
-            .fell_from
-            .map(|m| m.id())
+        stores.open(0).choose(&Wanted::Latest, stores.now()).unwrap().fell_from.map(|m| m.id())
     };
-    for (lacks_notes, after, is_shown) in [
-        (false, Put(b'z'), true),
-        (true, Put(b'z'), true),
-        (false, Compact, false),
-    ] {
-        let mut stores = Stores {
-            lacks_notes,
-            ..Stores::new()
-        };
+    for (lacks_notes, after, is_shown) in
+        [(false, Put(b'z'), true), (true, Put(b'z'), true), (false, Compact, false)]
+    {
+        let mut stores = Stores { lacks_notes, ..Stores::new() };
         stores.run(
             0,
-            &[
-                Backup(1),
-                Put(1),
-                Put(b'z'),
-                Backup(1),
-                Event::ResetToImage,
-                after,
-                Backup(1),
-            ],
+            &[Backup(1), Put(1), Put(b'z'), Backup(1), Event::ResetToImage, after, Backup(1)],
         );
         stores.lacks_notes = false;
         stores.run(0, &[Compact, Backup(3), Prune]);
         assert_eq!(stores.left(), [1, 3]);
-        assert_eq!(
-            suspect(&stores),
-            is_shown.then(|| stores.saved[1].id.clone())
-        );
+        assert_eq!(suspect(&stores), is_shown.then(|| stores.saved[1].id.clone()));
         stores.run(0, &[Restore(3), Backup(1)]);
         assert_eq!(suspect(&stores), None);
     }
@@ -417,10 +338,7 @@ fn evidence_of_a_loss_makes_latest_ask_until_a_restore_but_doubt_only_keeps_a_ba
 
 #[test]
 fn a_drill_keeps_all_backups_of_a_production_without_rules() {
-    let mut stores = Stores {
-        rules: ("", 1),
-        ..Stores::new()
-    };
+    let mut stores = Stores { rules: ("", 1), ..Stores::new() };
     stores.run(0, &[Backup(1), Backup(3), Backup(3), Event::Reinstall]);
     stores.rules = ("all 1h", 1);
     stores.run(0, &[Backup(24), Backup(24), Prune]);

@@ -36,38 +36,15 @@ struct Case {
 }
 
 const CASES: [Case; 4] = [
-    Case {
-        objects: 3000,
-        value_bytes: 500,
-        changes: 1500,
-        rounds: 5,
-    },
-    Case {
-        objects: 1200,
-        value_bytes: 1500,
-        changes: 600,
-        rounds: 5,
-    },
-    Case {
-        objects: 500,
-        value_bytes: 8000,
-        changes: 500,
-        rounds: 4,
-    },
-    Case {
-        objects: 3000,
-        value_bytes: 1000,
-        changes: 0,
-        rounds: 0,
-    },
+    Case { objects: 3000, value_bytes: 500, changes: 1500, rounds: 5 },
+    Case { objects: 1200, value_bytes: 1500, changes: 600, rounds: 5 },
+    Case { objects: 500, value_bytes: 8000, changes: 500, rounds: 4 },
+    Case { objects: 3000, value_bytes: 1000, changes: 0, rounds: 0 },
 ];
 
 /// A key of 80 bytes, like those of Kubernetes.
 fn key(n: u64) -> String {
-    format!(
-        "/registry/pods/some-namespace/{:0>50}",
-        format!("web-{n:08}")
-    )
+    format!("/registry/pods/some-namespace/{:0>50}", format!("web-{n:08}"))
 }
 
 /// Writes these objects, 64 per transaction.
@@ -86,12 +63,7 @@ fn put(cluster: &TestCluster, objects: &[u64], value: &str) {
             .stdout(Stdio::null())
             .spawn()
             .unwrap();
-        child
-            .stdin
-            .take()
-            .unwrap()
-            .write_all(text.as_bytes())
-            .unwrap();
+        child.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
         assert!(child.wait().unwrap().success());
     }
 }
@@ -116,11 +88,7 @@ fn workload(case: &Case) -> Workload {
     let mut kind = ObjectKind::with_size("pods", case.objects, case.value_bytes as u64).unwrap();
     // One round per second.
     kind.writes_per_s = case.changes as f64;
-    Workload {
-        kinds: vec![kind],
-        retention_s: 1.0,
-        current_size: None,
-    }
+    Workload { kinds: vec![kind], retention_s: 1.0, current_size: None }
 }
 
 fn assert_ratio(name: &str, allowed: &RangeInclusive<f64>, estimated: f64, real: f64) {
@@ -159,30 +127,17 @@ fn run(version: &str, case: &Case) {
     let estimated = estimate(&workload(case)).unwrap();
     // etcd commits up to 0.1 s late, so read the size once more.
     peak = peak.max(status(&cluster).size);
-    assert_ratio(
-        &format!("{name}, peak"),
-        &PEAK_RATIO,
-        estimated.database.high,
-        peak,
-    );
+    assert_ratio(&format!("{name}, peak"), &PEAK_RATIO, estimated.database.high, peak);
     let file = cluster.dir.path().join("saved.db");
     cluster.etcdctl(0, &["snapshot", "save", &file.display().to_string()]);
     let census = census(&file).unwrap();
     assert_eq!(census.live.records, case.objects, "{name}");
-    assert_eq!(
-        census.live.value_bytes,
-        case.objects * case.value_bytes as u64
-    );
+    assert_eq!(census.live.value_bytes, case.objects * case.value_bytes as u64);
     assert_eq!(census.prefixes[0].prefix, "/registry/pods/");
     let from_snapshot = estimate(&Workload::from_census(&census, 1.0)).unwrap();
     cluster.etcdctl(0, &["defrag"]);
     let packed = status(&cluster).size;
-    assert_ratio(
-        &format!("{name}, defragmented"),
-        &PACKED_RATIO,
-        estimated.live.high,
-        packed,
-    );
+    assert_ratio(&format!("{name}, defragmented"), &PACKED_RATIO, estimated.live.high, packed);
     assert_ratio(
         &format!("{name}, defragmented, from its snapshot"),
         &PACKED_RATIO,

@@ -10,12 +10,10 @@ use runbook_operations::inputs::ansible::expand_home;
 pub fn with_home_paths(command: clap::Command) -> clap::Command {
     let expand = |path: PathBuf| path.to_str().map(expand_home).map_or(path, PathBuf::from);
     let command =
-        command.mut_args(
-            |arg| match arg.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
-                true => arg.value_parser(PathBufValueParser::new().map(expand)),
-                false => arg,
-            },
-        );
+        command.mut_args(|arg| match arg.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
+            true => arg.value_parser(PathBufValueParser::new().map(expand)),
+            false => arg,
+        });
     command.mut_subcommands(with_home_paths)
 }
 

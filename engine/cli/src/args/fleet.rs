@@ -45,10 +45,8 @@ impl FleetArgs {
     /// Whether the command is for a fleet. Without one, the other options would be ignored, and the
     /// command would work on a cluster that they don't mean.
     pub fn is_used(&self) -> Result<bool, Failure> {
-        let given = [
-            ("--cluster", !self.clusters.is_empty()),
-            ("--parallel", self.parallel.is_some()),
-        ];
+        let given =
+            [("--cluster", !self.clusters.is_empty()), ("--parallel", self.parallel.is_some())];
         self.is_used_with(&given)
     }
 
@@ -68,19 +66,13 @@ impl FleetArgs {
 #[derive(Args, Clone, Debug)]
 pub struct SkipArgs {
     /// Leave these clusters out of a rollout; requires --reason
-    #[arg(
-        long,
-        value_name = "NAMES",
-        hide_short_help = true,
-        requires = "reason"
-    )]
+    #[arg(long, value_name = "NAMES", hide_short_help = true, requires = "reason")]
     pub skip: Vec<String>,
 }
 
 pub fn seconds(text: &str) -> Result<u64, &'static str> {
     let ms = if text == "0" { Some(0) } else { duration(text) };
-    ms.map(|ms| ms / 1000)
-        .ok_or("use a duration such as `90s`, `30m` or `2h`")
+    ms.map(|ms| ms / 1000).ok_or("use a duration such as `90s`, `30m` or `2h`")
 }
 
 /// How a fleet's plan is rolled out.

@@ -55,20 +55,10 @@ pub struct VariableArgs {
     #[arg(short = 'e', long = "extra-vars", value_name = "NAME=VALUE")]
     pub extra: Vec<String>,
     /// Ask for the vault password
-    #[arg(
-        short = 'J',
-        long,
-        alias = "ask-vault-password",
-        hide_short_help = true
-    )]
+    #[arg(short = 'J', long, alias = "ask-vault-password", hide_short_help = true)]
     pub ask_vault_pass: bool,
     /// File or program with a vault password
-    #[arg(
-        long,
-        alias = "vault-pass-file",
-        value_name = "FILE",
-        hide_short_help = true
-    )]
+    #[arg(long, alias = "vault-pass-file", value_name = "FILE", hide_short_help = true)]
     pub vault_password_file: Vec<String>,
     /// Vault password: `LABEL@FILE` or `LABEL@prompt`
     #[arg(long, value_name = "ID", hide_short_help = true)]
@@ -152,22 +142,13 @@ pub struct ConnectionArgs {
     #[arg(short, long, action = ArgAction::Count)]
     pub verbose: u8,
     /// Maximum number of hosts to work on at once
-    #[arg(
-        short,
-        long,
-        value_name = "N",
-        default_value_t = 50,
-        hide_short_help = true
-    )]
+    #[arg(short, long, value_name = "N", default_value_t = 50, hide_short_help = true)]
     pub forks: usize,
 }
 
 impl ConnectionArgs {
     pub const fn detail(&self) -> Detail {
-        Detail {
-            verbose: self.verbose > 0,
-            diff: false,
-        }
+        Detail { verbose: self.verbose > 0, diff: false }
     }
 
     pub fn options(&self) -> ConnectionOptions {
@@ -213,9 +194,7 @@ impl ClusterArgs {
 
 fn ssh_options(text: &str) -> Result<String, &'static str> {
     let words = runbook_inventory::Overrides::split(text);
-    words
-        .map(|_| text.to_owned())
-        .ok_or("a quote in it isn't closed")
+    words.map(|_| text.to_owned()).ok_or("a quote in it isn't closed")
 }
 
 /// The runbook to plan or run, and everything that goes into its plan.
@@ -259,11 +238,7 @@ impl RunbookArgs {
     }
 
     pub const fn view(&self, format: ProgressFormat) -> ViewOptions {
-        ViewOptions {
-            format,
-            verbose: self.connection.verbose,
-            diff: self.diff,
-        }
+        ViewOptions { format, verbose: self.connection.verbose, diff: self.diff }
     }
 }
 
@@ -295,10 +270,7 @@ impl RunHostsArgs {
             variables: self.variables.options(),
         };
         if self.stateful_set.is_given() {
-            let pods = self
-                .stateful_set
-                .request(hosts.cluster(), context)?
-                .inventory;
+            let pods = self.stateful_set.request(hosts.cluster(), context)?.inventory;
             hosts.inventory = pods.inventory;
             hosts.variables = pods.variables;
         }
@@ -330,12 +302,7 @@ pub struct RunArgs {
     #[arg(short, long, overrides_with = "yes")]
     pub yes: bool,
     /// Continue despite the refusal that names this override (see `runbook explain overrides`); requires --reason
-    #[arg(
-        long = "override",
-        value_enum,
-        value_name = "NAME",
-        requires = "reason"
-    )]
+    #[arg(long = "override", value_enum, value_name = "NAME", requires = "reason")]
     pub overrides: Vec<RunOverride>,
     /// Reason for the override, recorded in the run's history
     #[arg(long, value_name = "TEXT")]
@@ -361,22 +328,13 @@ impl RunArgs {
     /// Reasons by the name of the override.
     fn override_reasons(&self) -> BTreeMap<String, String> {
         let reason = self.reason.clone().unwrap_or_default();
-        let names = self
-            .overrides
-            .iter()
-            .filter_map(ValueEnum::to_possible_value);
-        names
-            .map(|name| (name.get_name().to_owned(), reason.clone()))
-            .collect()
+        let names = self.overrides.iter().filter_map(ValueEnum::to_possible_value);
+        names.map(|name| (name.get_name().to_owned(), reason.clone())).collect()
     }
 
     pub const fn view(&self) -> ViewOptions {
         ViewOptions {
-            format: if self.quiet {
-                ProgressFormat::Quiet
-            } else {
-                self.format
-            },
+            format: if self.quiet { ProgressFormat::Quiet } else { self.format },
             verbose: self.hosts.connection.verbose,
             diff: false,
         }
@@ -427,13 +385,10 @@ mod tests {
             std::sync::Arc::new(Terminal::start(ViewOptions::default())),
         );
         match Cli::try_parse_from(words).unwrap().command {
-            Command::Plan(args) => with_runbook(
-                EXEC.on(""),
-                &args.common.0.unwrap().request(),
-                &plan(),
-                &context,
-            )
-            .to_string(),
+            Command::Plan(args) => {
+                with_runbook(EXEC.on(""), &args.common.0.unwrap().request(), &plan(), &context)
+                    .to_string()
+            }
             other => panic!("{other:?}"),
         }
     }

@@ -21,28 +21,13 @@ pub struct StatefulSetArgs {
     #[arg(short, long, value_name = "NAME", requires = "statefulset", value_parser = object_name)]
     namespace: Option<String>,
     /// Context in the kubeconfig; without it, the current one
-    #[arg(
-        long,
-        value_name = "NAME",
-        requires = "statefulset",
-        hide_short_help = true
-    )]
+    #[arg(long, value_name = "NAME", requires = "statefulset", hide_short_help = true)]
     context: Option<String>,
     /// Kubeconfig for kubectl
-    #[arg(
-        long,
-        value_name = "FILE",
-        requires = "statefulset",
-        hide_short_help = true
-    )]
+    #[arg(long, value_name = "FILE", requires = "statefulset", hide_short_help = true)]
     kubeconfig: Option<PathBuf>,
     /// Container that runs etcd, if several could
-    #[arg(
-        long,
-        value_name = "NAME",
-        requires = "statefulset",
-        hide_short_help = true
-    )]
+    #[arg(long, value_name = "NAME", requires = "statefulset", hide_short_help = true)]
     container: Option<String>,
 }
 
@@ -52,12 +37,7 @@ impl StatefulSetArgs {
             ("--statefulset", Some(name.to_owned())),
             ("-n", Some(namespace.to_owned())),
             ("--context", self.context.clone()),
-            (
-                "--kubeconfig",
-                self.kubeconfig
-                    .as_ref()
-                    .map(|path| path.display().to_string()),
-            ),
+            ("--kubeconfig", self.kubeconfig.as_ref().map(|path| path.display().to_string())),
             ("--container", self.container.clone()),
         ];
         let given: Vec<_> = all
@@ -77,9 +57,7 @@ impl StatefulSetArgs {
         base: ClusterRequest,
         context: &Context,
     ) -> Result<ClusterRequest, Failure> {
-        Ok(Pods::find(self, &base, context)?
-            .map(|pods| pods.request(&base))
-            .unwrap_or(base))
+        Ok(Pods::find(self, &base, context)?.map(|pods| pods.request(&base)).unwrap_or(base))
     }
 }
 
@@ -118,41 +96,23 @@ impl Pods {
         };
         // clap's `conflicts_with` would also refuse the variable's inventory.
         let usual = std::env::var("RUNBOOK_INVENTORY").ok();
-        if base
-            .inventory
-            .inventory
-            .iter()
-            .any(|one| Some(one) != usual.as_ref())
-        {
+        if base.inventory.inventory.iter().any(|one| Some(one) != usual.as_ref()) {
             return Err(Failure::usage(
                 "`--statefulset` cannot be used with `--inventory`",
                 "name the pods with only one of them",
             ));
         }
-        let kubeconfig = args
-            .kubeconfig
-            .as_ref()
-            .map(std::path::absolute)
-            .transpose()?;
+        let kubeconfig = args.kubeconfig.as_ref().map(std::path::absolute).transpose()?;
         let given = [
             ("ansible_connection", Some("kubectl".to_owned())),
             ("ansible_kubectl_container", args.container.clone()),
-            (
-                "ansible_kubectl_kubeconfig",
-                kubeconfig.map(|path| path.display().to_string()),
-            ),
+            ("ansible_kubectl_kubeconfig", kubeconfig.map(|path| path.display().to_string())),
             (CONTEXT, args.context.clone()),
             (NAMESPACE, args.namespace.clone()),
         ];
-        let variables = given
-            .into_iter()
-            .filter_map(|(name, value)| Some((name, value?)))
-            .collect();
-        let mut pods = Self {
-            names: vec![name.clone()],
-            variables,
-            flags: String::new(),
-        };
+        let variables =
+            given.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+        let mut pods = Self { names: vec![name.clone()], variables, flags: String::new() };
         // The command itself checks the other values of `-e`, such as `snapshot`.
         let mut request = pods.request(base);
         request.inventory.variables.has_parameters = true;
@@ -161,8 +121,7 @@ impl Pods {
         pods.flags = args.flags(name, &found.namespace);
         pods.variables.insert(NAMESPACE, found.namespace);
         // Otherwise the inventory would mean another cluster after `kubectl config use-context`.
-        pods.variables
-            .extend(found.context.map(|name| (CONTEXT, name)));
+        pods.variables.extend(found.context.map(|name| (CONTEXT, name)));
         Ok(Some(pods))
     }
 
@@ -172,10 +131,7 @@ impl Pods {
         let extra = serde_json::json!(self.variables).to_string();
         let options = &mut request.inventory.variables;
         options.extra.push(extra.clone());
-        options.stateful_set = Some(StatefulSetFlags {
-            flags: self.flags.clone(),
-            extra,
-        });
+        options.stateful_set = Some(StatefulSetFlags { flags: self.flags.clone(), extra });
         request
     }
 }

@@ -37,8 +37,7 @@ pub(super) fn write(
         ));
     }
     file.as_file().sync_all().map_err(unwritable)?;
-    file.persist_noclobber(out)
-        .map_err(|error| unwritable(error.error))?;
+    file.persist_noclobber(out).map_err(|error| unwritable(error.error))?;
     sync_dir_of(out).map_err(unwritable)?;
     eprintln!("wrote {id} as of revision {revision} to {shown}");
     if written.added_leases > 0 {

@@ -53,13 +53,7 @@ pub struct BackupsArgs {
 #[derive(Args, Clone, Debug)]
 pub struct StoreArgs {
     /// Inventory file (INI or YAML), directory, or script; repeat to merge several
-    #[arg(
-        short,
-        long,
-        value_name = "INV",
-        env = "RUNBOOK_INVENTORY",
-        value_delimiter = '\u{1f}'
-    )]
+    #[arg(short, long, value_name = "INV", env = "RUNBOOK_INVENTORY", value_delimiter = '\u{1f}')]
     pub inventory: Vec<String>,
     /// Inventory group of the members
     #[arg(long, value_name = "GROUP", default_value = "etcd")]
@@ -179,11 +173,7 @@ impl PruneArgs {
     }
 
     const fn verb(&self) -> &'static str {
-        if self.dry_run {
-            "would remove"
-        } else {
-            "removed"
-        }
+        if self.dry_run { "would remove" } else { "removed" }
     }
 }
 
@@ -202,25 +192,16 @@ fn list(args: &ListArgs, context: &Context) -> CommandResult {
     if args.fleet.is_used()? {
         return fleet::list(args, context);
     }
-    let StoredBackups {
-        store,
-        listing,
-        proven,
-    } = list_backups(&args.cluster.request(), context)?;
+    let StoredBackups { store, listing, proven } = list_backups(&args.cluster.request(), context)?;
     if args.verbose {
-        listing
-            .explain()
-            .for_each(|line| eprintln!("{}", escape(&line)));
+        listing.explain().for_each(|line| eprintln!("{}", escape(&line)));
     }
     if args.format == Format::Json {
         print_json(&to_json(&listing, &proven))?;
         return Ok(exit::OK);
     }
     if listing.backups.is_empty() && !listing.others.is_empty() {
-        eprintln!(
-            "nothing shows which backups in `{}` are this cluster's",
-            store.display()
-        );
+        eprintln!("nothing shows which backups in `{}` are this cluster's", store.display());
     } else if listing.backups.is_empty() {
         eprintln!("there is no backup in `{}`", store.display());
     } else {
@@ -231,10 +212,7 @@ fn list(args: &ListArgs, context: &Context) -> CommandResult {
     if let Some(latest) = listing.backups.first()
         && let Some(earlier) = listing.fell_from(&latest.manifest)
     {
-        print_sentence(&format!(
-            "{} is suspect: it lacks writes of {}",
-            latest.id, earlier.id
-        ))?;
+        print_sentence(&format!("{} is suspect: it lacks writes of {}", latest.id, earlier.id))?;
     }
     for Unusable { id, why, .. } in &listing.unusable {
         print_sentence(&format!("{id} can't be restored: {}", escape(why)))?;
@@ -254,16 +232,8 @@ fn list(args: &ListArgs, context: &Context) -> CommandResult {
 fn table(backups: &[Backup]) -> String {
     let now = Timestamp::now().as_second();
     let has_signers = backups.iter().any(|backup| backup.signer.is_some());
-    let mut header = vec![
-        "BACKUP",
-        "AGE",
-        "SIZE",
-        "STORED",
-        "ENCRYPTED",
-        "ETCD",
-        "MEMBER",
-        "REVISIONS",
-    ];
+    let mut header =
+        vec!["BACKUP", "AGE", "SIZE", "STORED", "ENCRYPTED", "ETCD", "MEMBER", "REVISIONS"];
     header.extend(has_signers.then_some("SIGNED BY"));
     let header: Vec<String> = header.into_iter().map(str::to_owned).collect();
     let rows = backups.iter().map(|backup| {
@@ -274,11 +244,7 @@ fn table(backups: &[Backup]) -> String {
             age(now - taken),
             bytes(manifest.size),
             bytes(backup.stored.size),
-            if backup.stored.recipients.is_empty() {
-                "no".to_owned()
-            } else {
-                "yes".to_owned()
-            },
+            if backup.stored.recipients.is_empty() { "no".to_owned() } else { "yes".to_owned() },
             escape(&manifest.version),
             escape(&manifest.member),
             revisions(manifest),
@@ -327,9 +293,7 @@ fn last_proof(store: &Path, proven: &ProvenRestores, flags: &str) -> String {
     };
     let ago = age(Timestamp::now().as_second() - proof.at);
     let took = proof.estimate_ms.map(duration);
-    let took = took.map_or_else(String::new, |took| {
-        format!("; its rehearsed steps take {took}")
-    });
+    let took = took.map_or_else(String::new, |took| format!("; its rehearsed steps take {took}"));
     format!("last proven restore: {id}, {ago} ago{took}\n")
 }
 
@@ -365,9 +329,7 @@ fn get(args: &GetArgs, context: &Context) -> CommandResult {
         ));
     }
     let backups = open_for_reading(&args.cluster.request(), context)?;
-    let Chosen {
-        backup, skipped, ..
-    } = choose(&backups, &args.backup, args.revision, context)?;
+    let Chosen { backup, skipped, .. } = choose(&backups, &args.backup, args.revision, context)?;
     for Unusable { id, why, .. } in &skipped {
         eprintln!("{id} is skipped: {}", escape(why));
     }
@@ -412,22 +374,15 @@ fn verify(args: &VerifyArgs, context: &Context) -> CommandResult {
     for backup in &damaged {
         print(&(damaged_line(backup, style) + "\n"))?;
     }
-    Ok(if damaged.is_empty() {
-        exit::OK
-    } else {
-        exit::BAD_INPUT
-    })
+    Ok(if damaged.is_empty() { exit::OK } else { exit::BAD_INPUT })
 }
 
 fn valid_lines(backup: &Backup, gaps: &[Gap], style: Style) -> String {
     let mut lines = vec![format!("{}: {}", backup.id, style.good("valid"))];
-    lines.extend(gaps.iter().map(|gap| {
-        format!(
-            "  {} {}",
-            style.warn("warning:"),
-            escape(&gap.describe("it"))
-        )
-    }));
+    lines.extend(
+        gaps.iter()
+            .map(|gap| format!("  {} {}", style.warn("warning:"), escape(&gap.describe("it")))),
+    );
     lines.join("\n")
 }
 
@@ -436,12 +391,7 @@ fn damaged_line(backup: &Unusable, style: Style) -> String {
         Some(_) => "NOT VERIFIED",
         None => "DAMAGED",
     };
-    format!(
-        "{}: {}: {}",
-        backup.id,
-        style.bad(verdict),
-        escape(&backup.why)
-    )
+    format!("{}: {}: {}", backup.id, style.bad(verdict), escape(&backup.why))
 }
 
 fn forget(args: &ForgetArgs, context: &Context) -> CommandResult {
@@ -486,10 +436,5 @@ fn prune(args: &PruneArgs, context: &Context) -> CommandResult {
 
 fn pruned_total(pruned: &Pruned, verb: &str) -> String {
     let freed = pruned.removed.iter().map(|backup| backup.stored.size).sum();
-    format!(
-        "{} kept, {verb} {} ({})",
-        pruned.kept.len(),
-        pruned.removed.len(),
-        bytes(freed)
-    )
+    format!("{} kept, {verb} {} ({})", pruned.kept.len(), pruned.removed.len(), bytes(freed))
 }

@@ -65,9 +65,7 @@ pub fn run(args: &CapacityArgs) -> CommandResult {
     let mut workload = workload(args, retention_ms as f64 / 1000.0)?;
     for given in &args.writes {
         let (name, rate) = parse_rate(given)?;
-        workload
-            .set_write_rate(name, rate)
-            .map_err(workload_failure)?;
+        workload.set_write_rate(name, rate).map_err(workload_failure)?;
     }
     let estimate = estimate(&workload).map_err(workload_failure)?;
     let class = args.nodes.map(hardware_for);
@@ -79,11 +77,7 @@ pub fn run(args: &CapacityArgs) -> CommandResult {
         }))?,
         Format::Table => print(&table(args, &estimate, class, retention_ms))?,
     }
-    Ok(if estimate.quota.fits {
-        exit::OK
-    } else {
-        exit::REFUSED
-    })
+    Ok(if estimate.quota.fits { exit::OK } else { exit::REFUSED })
 }
 
 /// The objects, from the command line or a snapshot.
@@ -107,38 +101,27 @@ fn workload(args: &CapacityArgs, retention_s: f64) -> Result<Workload, Failure> 
     for given in &args.objects {
         kinds.push(parse_objects(given)?);
     }
-    Ok(Workload {
-        kinds,
-        retention_s,
-        current_size: None,
-    })
+    Ok(Workload { kinds, retention_s, current_size: None })
 }
 
 fn parse_retention(text: &str) -> Result<u64, Failure> {
-    duration(text)
-        .filter(|ms| *ms <= MAX_RETENTION_MS)
-        .ok_or_else(|| {
-            Failure::usage(
-                format!(
-                    "`--retention {}` isn't a valid retention time",
-                    escape(text)
-                ),
-                "use a duration such as `10m` or `1h`",
-            )
-        })
+    duration(text).filter(|ms| *ms <= MAX_RETENTION_MS).ok_or_else(|| {
+        Failure::usage(
+            format!("`--retention {}` isn't a valid retention time", escape(text)),
+            "use a duration such as `10m` or `1h`",
+        )
+    })
 }
 
 /// `NAME=RATE`. A name can contain `=`.
 fn parse_rate(given: &str) -> Result<(&str, f64), Failure> {
     let parts = given.rsplit_once('=');
-    parts
-        .and_then(|(name, rate)| Some((name, rate.parse().ok()?)))
-        .ok_or_else(|| {
-            Failure::usage(
-                format!("`--writes {}` isn't NAME=RATE", escape(given)),
-                "for 20 changes per second, write `--writes pods=20`",
-            )
-        })
+    parts.and_then(|(name, rate)| Some((name, rate.parse().ok()?))).ok_or_else(|| {
+        Failure::usage(
+            format!("`--writes {}` isn't NAME=RATE", escape(given)),
+            "for 20 changes per second, write `--writes pods=20`",
+        )
+    })
 }
 
 /// `NAME=N:BYTES`.
@@ -189,11 +172,7 @@ fn table(
         out += &format!("{}\n", style.dim(note));
     }
     let quota = estimate.quota;
-    out += &format!(
-        "\netcd_quota_bytes={}    # {}\n",
-        quota.bytes,
-        bytes(quota.bytes)
-    );
+    out += &format!("\netcd_quota_bytes={}    # {}\n", quota.bytes, bytes(quota.bytes));
     if !quota.fits {
         let note = "this exceeds etcd's largest recommended quota: compact more often, keep fewer objects, or move events to a separate cluster";
         out += &format!("{}\n", style.bad(wrap(note, style.width, "")));
@@ -225,21 +204,13 @@ fn rows(all: &[KindEstimate]) -> String {
 }
 
 fn name(row: &KindEstimate) -> String {
-    if row.name.is_empty() {
-        "(keys without `/`)".to_owned()
-    } else {
-        escape(&row.name)
-    }
+    if row.name.is_empty() { "(keys without `/`)".to_owned() } else { escape(&row.name) }
 }
 
 /// `1.2 MiB to 3.4 MiB`, or one size if both look the same.
 fn size_range(span: SizeRange) -> String {
     let (low, high) = (bytes(span.low as u64), bytes(span.high as u64));
-    if low == high {
-        low
-    } else {
-        format!("{low} to {high}")
-    }
+    if low == high { low } else { format!("{low} to {high}") }
 }
 
 fn hardware_line(class: HardwareClass) -> String {
@@ -262,11 +233,7 @@ fn workload_failure(error: WorkloadError) -> Failure {
             "first give the count, as in `--pods 1000 --writes pods=5`".to_owned()
         }
         WorkloadError::UnknownKind { known, .. } => {
-            let some: Vec<_> = known
-                .iter()
-                .take(MAX_ROWS)
-                .map(|name| escape(name))
-                .collect();
+            let some: Vec<_> = known.iter().take(MAX_ROWS).map(|name| escape(name)).collect();
             format!("known kinds: {}", some.join(", "))
         }
         WorkloadError::DuplicateKind { .. } => "give each kind once, with the total".to_owned(),

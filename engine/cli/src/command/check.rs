@@ -43,11 +43,7 @@ pub(super) fn check_files(files: &[String], format: Format, context: &Context) -
             Ok((_, warnings)) => (true, warnings),
             Err(errors) => (false, errors),
         };
-        reports.push(FileReport {
-            file: source.name,
-            is_valid,
-            diagnostics,
-        });
+        reports.push(FileReport { file: source.name, is_valid, diagnostics });
     }
     match format {
         Format::Json => {
@@ -67,27 +63,15 @@ pub(super) fn check_files(files: &[String], format: Format, context: &Context) -
             eprint!("{}", summary(&reports));
         }
     }
-    Ok(if reports.iter().all(|report| report.is_valid) {
-        exit::OK
-    } else {
-        exit::BAD_INPUT
-    })
+    Ok(if reports.iter().all(|report| report.is_valid) { exit::OK } else { exit::BAD_INPUT })
 }
 
 /// One line per file.
 fn summary(reports: &[FileReport]) -> String {
     let style = stderr_style();
     let mut out = String::new();
-    for FileReport {
-        file,
-        is_valid,
-        diagnostics,
-    } in reports
-    {
-        let warnings = diagnostics
-            .iter()
-            .filter(|d| d.severity() == Severity::Warning)
-            .count();
+    for FileReport { file, is_valid, diagnostics } in reports {
+        let warnings = diagnostics.iter().filter(|d| d.severity() == Severity::Warning).count();
         let errors = diagnostics.len() - warnings;
         let notes = if warnings == 0 {
             String::new()
@@ -104,11 +88,7 @@ fn summary(reports: &[FileReport]) -> String {
 }
 
 fn plural(count: usize, noun: &str) -> String {
-    if count == 1 {
-        format!("1 {noun}")
-    } else {
-        format!("{count} {noun}s")
-    }
+    if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }
 
 fn to_json(file: &str, diagnostic: &Diagnostic) -> serde_json::Value {

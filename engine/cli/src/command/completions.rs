@@ -15,12 +15,7 @@ pub struct CompletionsArgs {
 
 pub fn run(args: &CompletionsArgs) -> CommandResult {
     let mut script = Vec::new();
-    clap_complete::generate(
-        args.shell,
-        &mut crate::help::commands(),
-        "runbook",
-        &mut script,
-    );
+    clap_complete::generate(args.shell, &mut crate::help::commands(), "runbook", &mut script);
     print(&String::from_utf8_lossy(&script))?;
     Ok(exit::OK)
 }

@@ -48,10 +48,7 @@ pub fn run(args: &CsrArgs, context: &Context) -> CommandResult {
     let view = observe_cluster(&cluster, context)?;
     let members: Vec<MemberSpec> = view.specs.values().cloned().collect();
     let Some(first) = members.first() else {
-        return Err(Failure::input(
-            format!("the group `{}` has no hosts", args.group),
-            None,
-        ));
+        return Err(Failure::input(format!("the group `{}` has no hosts", args.group), None));
     };
     let mut requests = certificate_requests(&members, &view);
     if requests.is_empty() {
@@ -65,10 +62,7 @@ pub fn run(args: &CsrArgs, context: &Context) -> CommandResult {
         args.renew || args.out.is_some() || !members.iter().any(keeps)
     });
     let spec = PkiSpec {
-        dir: args
-            .out
-            .as_deref()
-            .unwrap_or(Path::new(&first.control_pki_dir)),
+        dir: args.out.as_deref().unwrap_or(Path::new(&first.control_pki_dir)),
         cluster: &first.cluster,
         members: &requests,
         days: 0,

@@ -57,11 +57,7 @@ pub fn run(args: &ExplainArgs, context: &Context) -> CommandResult {
     if text.is_empty() && found.is_empty() {
         found = log_line(&word);
     }
-    text.extend(
-        found
-            .iter()
-            .map(|(heading, meaning)| topics::entry(heading, meaning)),
-    );
+    text.extend(found.iter().map(|(heading, meaning)| topics::entry(heading, meaning)));
     if text.is_empty() {
         text = own_guards(&word, &context.environment.runbook_path);
     }
@@ -78,10 +74,8 @@ pub fn run(args: &ExplainArgs, context: &Context) -> CommandResult {
 /// The guards with this name in the runbooks and libraries of the working directory and RUNBOOK_PATH.
 fn own_guards(name: &str, runbook_path: &[PathBuf]) -> String {
     let roots = runbook_path.iter().map(PathBuf::as_path);
-    let dirs = [Path::new(".")]
-        .into_iter()
-        .chain(roots)
-        .flat_map(|dir| [dir.to_owned(), dir.join("lib")]);
+    let dirs =
+        [Path::new(".")].into_iter().chain(roots).flat_map(|dir| [dir.to_owned(), dir.join("lib")]);
     let entries = dirs.flat_map(std::fs::read_dir).flatten().flatten();
     let mut files: Vec<_> = entries.map(|entry| entry.path()).collect();
     files
@@ -100,23 +94,15 @@ fn unknown(word: &str) -> Failure {
         return Failure::input("this line has no known error message", log::HELP.to_owned());
     }
     if Path::new(word).is_file() {
-        let help = format!(
-            "to explain a log, run `runbook explain - < {}`",
-            quote(word)
-        );
+        let help = format!("to explain a log, run `runbook explain - < {}`", quote(word));
         return Failure::input(format!("nothing is named `{word}`"), help);
     }
     if word.starts_with("runbook::") && !word.starts_with("runbook::check::") {
         let help =
             "`explain` covers the errors of `runbook check`; for this one, see its `help` line";
-        return Failure::input(
-            format!("there is no explanation of `{word}`"),
-            help.to_owned(),
-        );
+        return Failure::input(format!("there is no explanation of `{word}`"), help.to_owned());
     }
-    let help = did_you_mean(word).map_or_else(
-        || "`runbook explain` lists all words".to_owned(),
-        suggest::question,
-    );
+    let help = did_you_mean(word)
+        .map_or_else(|| "`runbook explain` lists all words".to_owned(), suggest::question);
     Failure::input(format!("nothing is named `{word}`"), help)
 }

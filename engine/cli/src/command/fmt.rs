@@ -31,10 +31,7 @@ pub fn run(args: &FmtArgs) -> CommandResult {
         let formatted = format(&text).map_err(|all| {
             let name = file.display().to_string();
             let text = text.clone();
-            Failure::all(
-                exit::BAD_INPUT,
-                attach_sources(all, vec![SourceText { name, text }]),
-            )
+            Failure::all(exit::BAD_INPUT, attach_sources(all, vec![SourceText { name, text }]))
         })?;
         if file == Path::new("-") {
             print(&formatted)?;
@@ -48,11 +45,7 @@ pub fn run(args: &FmtArgs) -> CommandResult {
             }
         }
     }
-    Ok(if args.check && differing > 0 {
-        exit::BAD_INPUT
-    } else {
-        exit::OK
-    })
+    Ok(if args.check && differing > 0 { exit::BAD_INPUT } else { exit::OK })
 }
 
 fn read(file: &Path) -> Result<String, Failure> {

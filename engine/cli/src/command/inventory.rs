@@ -45,12 +45,7 @@ pub fn run(command: &InventoryCommand, context: &Context) -> CommandResult {
     let names: Vec<&str> = chosen.iter().map(HostName::as_str).collect();
     match (command, args.format) {
         (InventoryCommand::Hosts(InventoryShow { .. }), Format::Table) => {
-            print(
-                &names
-                    .iter()
-                    .map(|name| format!("{}\n", escape(name)))
-                    .collect::<String>(),
-            )?;
+            print(&names.iter().map(|name| format!("{}\n", escape(name))).collect::<String>())?;
         }
         (InventoryCommand::Hosts(_), Format::Json) => print_json(&json!(names))?,
         (InventoryCommand::Graph(_), Format::Table) => {
@@ -66,9 +61,5 @@ pub fn run(command: &InventoryCommand, context: &Context) -> CommandResult {
 }
 
 pub(super) const fn secrets(shown: bool) -> Secrets {
-    if shown {
-        Secrets::Shown
-    } else {
-        Secrets::Masked
-    }
+    if shown { Secrets::Shown } else { Secrets::Masked }
 }

@@ -56,10 +56,7 @@ fn groups(
     };
     let with_hosts = |group: &str| {
         let hosts = inventory.hosts_of(group).unwrap_or_default();
-        (
-            group.to_owned(),
-            hosts.iter().map(ToString::to_string).collect(),
-        )
+        (group.to_owned(), hosts.iter().map(ToString::to_string).collect())
     };
     Ok(inventory.groups().map(with_hosts).collect())
 }

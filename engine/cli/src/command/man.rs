@@ -24,14 +24,9 @@ pub fn run(args: &ManArgs) -> CommandResult {
     let mut all = crate::help::commands();
     all.build();
     if let Some(dir) = &args.out {
-        std::fs::create_dir_all(dir)
-            .and_then(|()| clap_mangen::generate_to(all, dir))
-            .map_err(|error| {
-                Failure::input(
-                    format!("cannot write into `{}`: {error}", dir.display()),
-                    None,
-                )
-            })?;
+        std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(all, dir)).map_err(
+            |error| Failure::input(format!("cannot write into `{}`: {error}", dir.display()), None),
+        )?;
         return Ok(exit::OK);
     }
     let mut command = &all;

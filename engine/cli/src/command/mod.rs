@@ -188,10 +188,9 @@ impl Command {
             Self::Plan(args) => (args.common.0.as_ref())
                 .map(|common| common.view(ProgressFormat::default()))
                 .unwrap_or_default(),
-            Self::Status(args) => ViewOptions {
-                verbose: args.cluster.connection.verbose,
-                ..ViewOptions::default()
-            },
+            Self::Status(args) => {
+                ViewOptions { verbose: args.cluster.connection.verbose, ..ViewOptions::default() }
+            }
             _ => ViewOptions::default(),
         }
     }

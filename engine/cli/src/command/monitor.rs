@@ -106,12 +106,7 @@ pub fn run(args: &MonitorArgs, context: &Context) -> CommandResult {
     if !args.fleet.is_used()? {
         return write_files(
             args,
-            &[monitoring_spec(
-                args,
-                &args.inventory.request(),
-                &args.group,
-                context,
-            )?],
+            &[monitoring_spec(args, &args.inventory.request(), &args.group, context)?],
             context,
         );
     }
@@ -134,11 +129,7 @@ fn monitoring_spec(
             &Default::default(),
             &ConnectionOptions::default(),
         ),
-        tls: TlsFiles {
-            ca: args.ca.clone(),
-            cert: args.cert.clone(),
-            key: args.key.clone(),
-        },
+        tls: TlsFiles { ca: args.ca.clone(), cert: args.cert.clone(), key: args.key.clone() },
         interval_ms: parse_interval(&args.interval)?,
         job: args.job.clone(),
         current_config: current_config(args)?,
@@ -243,9 +234,7 @@ fn with_plain_scalars(value: serde_json::Value) -> serde_json::Value {
         Array(items) => items.into_iter().map(with_plain_scalars).collect(),
         Object(fields) => {
             let fields = fields.into_iter();
-            fields
-                .map(|(name, field)| (name, with_plain_scalars(field)))
-                .collect()
+            fields.map(|(name, field)| (name, with_plain_scalars(field))).collect()
         }
         String(text) => match serde_json::from_str(&text) {
             Ok(Bool(plain)) if plain.to_string() == text => Bool(plain),
@@ -273,10 +262,8 @@ fn groups(
         specs.retain(|spec| chosen.contains(&spec.host));
         groups.push((group.clone(), specs));
     }
-    let hosts: Vec<_> = groups
-        .iter()
-        .flat_map(|(_, specs)| specs.iter().map(|s| s.host.clone()))
-        .collect();
+    let hosts: Vec<_> =
+        groups.iter().flat_map(|(_, specs)| specs.iter().map(|s| s.host.clone())).collect();
     warn_about_hosts(inventory, &hosts, &ConnectionOptions::default(), context);
     Ok(groups)
 }
@@ -320,11 +307,8 @@ fn report(file: &OutputFile, args: &MonitorArgs) -> Result<(), Failure> {
     }
     print(&format!("{:<9}  {path}\n", file.verb()))?;
     if args.diff {
-        let diff = runbook_plan::file_diff(
-            &path,
-            file.current.as_deref().unwrap_or_default(),
-            &file.new,
-        );
+        let diff =
+            runbook_plan::file_diff(&path, file.current.as_deref().unwrap_or_default(), &file.new);
         print(&escape_lines(&diff))?;
     }
     Ok(())

@@ -40,11 +40,7 @@ pub fn run(args: &NewArgs) -> CommandResult {
             Failure::input(format!("cannot write `{}`: {error}", file.display()), None)
         });
     }
-    eprintln!(
-        "{}: written; `runbook test {}` runs its tests",
-        file.display(),
-        file.display()
-    );
+    eprintln!("{}: written; `runbook test {}` runs its tests", file.display(), file.display());
     Ok(exit::OK)
 }
 

@@ -88,10 +88,8 @@ fn every_command_names_a_statefulset_instead_of_its_pods() {
     let context = context();
     let flags = "--statefulset etcd -n shop --context 'a b'";
     let mut given = request_of("runbook status -i etcd-0, -e found=1", &context);
-    given.inventory.variables.stateful_set = Some(StatefulSetFlags {
-        flags: flags.to_owned(),
-        extra: "found=1".to_owned(),
-    });
+    given.inventory.variables.stateful_set =
+        Some(StatefulSetFlags { flags: flags.to_owned(), extra: "found=1".to_owned() });
     assert_eq!(given.flags(&context), format!(" {flags}"));
     for command in commands(&given.flags(&context)) {
         let parsed = format!("{:?}", parse(&command.to_string()));

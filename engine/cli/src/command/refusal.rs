@@ -57,11 +57,7 @@ impl Refusals<'_> {
     /// For a plan that is only shown. Like that plan, the reasons go to standard output.
     pub fn advise(&self, planned: &PlannedRun) -> Result<(), Failure> {
         let obstacles = planned.obstacles();
-        let unsaid = if self.replaces(&planned.plan) {
-            &obstacles[..]
-        } else {
-            &[]
-        };
+        let unsaid = if self.replaces(&planned.plan) { &obstacles[..] } else { &[] };
         self.show(&obstacles, unsaid, stdout_style(), &print)
     }
 
@@ -87,9 +83,7 @@ impl Refusals<'_> {
             way = way_forward(obstacles, self.request, self.command.clone(), self.context);
             exit_line::note_next_steps(way.steps.clone());
         }
-        write(&mask_passwords(
-            &screen(&way, style).without_state().situation(),
-        ))?;
+        write(&mask_passwords(&screen(&way, style).without_state().situation()))?;
         let advice = screen(&way, stderr_style()).advice();
         if !advice.is_empty() {
             write_stderr(&mask_passwords(&format!("\n{advice}")));
@@ -124,9 +118,7 @@ pub fn ask_to_accept(failure: &Failure, request: &RunbookRequest) -> Option<Runb
             Offer::Override(_) | Offer::Job(_) => {}
         }
     }
-    accepted
-        .reason
-        .get_or_insert_with(|| "accepted at the prompt".to_owned());
+    accepted.reason.get_or_insert_with(|| "accepted at the prompt".to_owned());
 
     if failure.is_refusal() {
         write_stderr(&describe_failure(failure, 0));

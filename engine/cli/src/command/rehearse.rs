@@ -116,11 +116,7 @@ pub fn run(args: &RehearseArgs, context: &Context) -> CommandResult {
 }
 
 fn run_on_fleet(args: &RehearseArgs, runbook: &RunbookRequest, context: &Context) -> CommandResult {
-    let fleet = FleetRehearsals {
-        runbook,
-        selection: &args.fleet.selection(),
-        context,
-    };
+    let fleet = FleetRehearsals { runbook, selection: &args.fleet.selection(), context };
     let row = |code, note: &str| match code {
         exit::OK => ClusterRow::new(code, note),
         _ => ClusterRow::new(code, "the restore isn't proven"),
@@ -132,10 +128,7 @@ fn run_on_fleet(args: &RehearseArgs, runbook: &RunbookRequest, context: &Context
     } else {
         Outcomes::new(fleet.run()?, |Rehearsal { end, times }| ClusterRow {
             json: json!(times),
-            ..row(
-                end.exit_code(),
-                &times.as_ref().map(estimate).unwrap_or_default(),
-            )
+            ..row(end.exit_code(), &times.as_ref().map(estimate).unwrap_or_default())
         })
     };
     match args.format {

@@ -82,9 +82,7 @@ impl RepairArgs {
     pub const fn view(&self) -> ViewOptions {
         ViewOptions {
             format: if !self.is_verbose() {
-                ProgressFormat::Brief {
-                    is_live: !self.quiet,
-                }
+                ProgressFormat::Brief { is_live: !self.quiet }
             } else if self.quiet {
                 ProgressFormat::Quiet
             } else {
@@ -163,11 +161,8 @@ fn repeat(
 ) -> CommandResult {
     let can_ask = can_ask() && !args.yes && !args.dry_run;
     loop {
-        let examination = if args.dry_run {
-            repair.examine()?
-        } else {
-            repair.examine_once_started()?
-        };
+        let examination =
+            if args.dry_run { repair.examine()? } else { repair.examine_once_started()? };
         record_state(&examination, repair, report);
         if examination.findings.is_empty() {
             return finish(args, &examination, repair, report, context);
@@ -185,11 +180,7 @@ fn repeat(
         }
         report["advice"] = json!(advice);
         let needs_answer = can_ask && next.is_err() && !repair.has_failed();
-        let question = if needs_answer {
-            advice.question()
-        } else {
-            None
-        };
+        let question = if needs_answer { advice.question() } else { None };
         let mut screen = screen(args, &examination, repair, &advice);
         // The operator may prefer to resume it, which a repair can make impossible.
         if repair.runs.is_empty() {
@@ -309,11 +300,7 @@ fn confirm(plan: &Plan, context: &Context) -> Result<bool, Failure> {
     if typed.is_some_and(|typed| typed == plan.cluster) {
         return Ok(true);
     }
-    Err(Failure::with_message(
-        exit::REFUSED,
-        "the run wasn't started",
-        None,
-    ))
+    Err(Failure::with_message(exit::REFUSED, "the run wasn't started", None))
 }
 
 fn finish(
@@ -324,11 +311,8 @@ fn finish(
     context: &Context,
 ) -> CommandResult {
     let (Examination { view, findings, .. }, style) = (examination, stdout_style());
-    let mut advice = if findings.is_empty() {
-        advise(examination, context)
-    } else {
-        Advice::default()
-    };
+    let mut advice =
+        if findings.is_empty() { advise(examination, context) } else { Advice::default() };
     let trial = examination.try_as_client(!args.dry_run, context)?;
     report["result"] = json!(trial);
     let kubernetes = kubernetes::check(examination, !repair.runs.is_empty(), context)?;
@@ -336,21 +320,14 @@ fn finish(
     if let Some(state) = &kubernetes {
         report["kubernetes"] = json!(state.verdict);
         last_word = wrap(&escape(&state.verdict), style.width, "  ") + "\n";
-        let restart = state
-            .command
-            .clone()
-            .map(|line| Suggestion::shell(line, None));
+        let restart = state.command.clone().map(|line| Suggestion::shell(line, None));
         advice.steps.next = advice.steps.next.or(restart);
     }
     let is_untouched = repair.runs.is_empty()
         && advice.choices.is_empty()
         && advice.steps.next.is_none()
         && advice.procedure.is_none();
-    let voters_before = if is_untouched {
-        None
-    } else {
-        repair.voters_before
-    };
+    let voters_before = if is_untouched { None } else { repair.voters_before };
     let screen = screen(args, examination, repair, &advice).without_state();
     let result = result_text(view, trial, voters_before, style);
     args.say(&(screen.situation() + &result + &last_word + &screen.advice()))?;

@@ -35,10 +35,8 @@ pub fn run(args: &ResumeArgs, context: &Context) -> CommandResult {
         return dry_run(&args.run, false, context);
     }
     check_can_ask_steps(args.step)?;
-    let options = ResumeOptions {
-        repeat_unknown: args.repeat_unknown,
-        asks_before_each_step: args.step,
-    };
+    let options =
+        ResumeOptions { repeat_unknown: args.repeat_unknown, asks_before_each_step: args.step };
     let request = args.run.request(context)?;
     let resumed = resume_run(&request, options, context)
         .map_err(|failure| with_earlier_run(failure, &request, false, context))?;
@@ -53,11 +51,7 @@ pub fn run(args: &ResumeArgs, context: &Context) -> CommandResult {
     let command = EXEC.on("");
     let refusals = Refusals {
         request: &last.request,
-        command: if args.step {
-            command.flag("--step")
-        } else {
-            command
-        },
+        command: if args.step { command.flag("--step") } else { command },
         context: &last.context,
     };
     refusals.advise_on(|| Ok(last.result?.exit_code()))
@@ -66,21 +60,12 @@ pub fn run(args: &ResumeArgs, context: &Context) -> CommandResult {
 pub(super) fn dry_run(args: &RunArgs, is_rollback: bool, context: &Context) -> CommandResult {
     if args.format == ProgressFormat::Jsonl {
         let help = "omit `--format jsonl`".to_owned();
-        return Err(Failure::with_message(
-            exit::USAGE,
-            "a dry run has no events to print",
-            help,
-        ));
+        return Err(Failure::with_message(exit::USAGE, "a dry run has no events to print", help));
     }
     let request = args.request(context)?;
     let (plan, state, consent) = preview(&request, is_rollback, context)
         .map_err(|failure| with_earlier_run(failure, &request, is_rollback, context))?;
-    print(&describe_dry_run(
-        &plan,
-        &state,
-        is_rollback,
-        stdout_style(),
-    ))?;
+    print(&describe_dry_run(&plan, &state, is_rollback, stdout_style()))?;
     print(&format!("{}\n", consent.describe()))?;
     Ok(exit::OK)
 }

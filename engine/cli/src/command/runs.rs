@@ -29,9 +29,7 @@ pub fn run(args: &RunsArgs, context: &Context) -> CommandResult {
     match args.format {
         Format::Json => print_json(&rows.iter().map(to_json).collect())?,
         Format::Table => {
-            let width = std::io::stdout()
-                .is_terminal()
-                .then(|| stdout_style().width);
+            let width = std::io::stdout().is_terminal().then(|| stdout_style().width);
             print(&text(&rows, width))?;
         }
     }
@@ -93,9 +91,8 @@ fn notes(row: &ListedRun) -> Vec<String> {
         return Vec::new();
     };
     let overrides = summary.overrides.iter();
-    let mut notes: Vec<_> = overrides
-        .map(|(name, reason)| format!("override {name}: {reason}"))
-        .collect();
+    let mut notes: Vec<_> =
+        overrides.map(|(name, reason)| format!("override {name}: {reason}")).collect();
     let later = summary.continued_by.iter();
     notes.extend(later.map(|operator| format!("continued by {operator}")));
     let unlocked_by = summary.unlocked_by.iter();

@@ -60,11 +60,7 @@ pub fn run(args: &SalvageArgs, context: &Context) -> CommandResult {
         }
         Format::Table => print(&human(args, &report, warnings))?,
     }
-    if report.is_complete() {
-        Ok(exit::OK)
-    } else {
-        Ok(exit::BAD_INPUT)
-    }
+    if report.is_complete() { Ok(exit::OK) } else { Ok(exit::BAD_INPUT) }
 }
 
 fn human(args: &SalvageArgs, report: &Salvage, warnings: Vec<String>) -> String {
@@ -74,10 +70,7 @@ fn human(args: &SalvageArgs, report: &Salvage, warnings: Vec<String>) -> String 
     } else {
         style.warn("NOT proven complete")
     };
-    let mut rows = vec![
-        ("revision", report.revision.to_string()),
-        ("saved", report.saved()),
-    ];
+    let mut rows = vec![("revision", report.revision.to_string()), ("saved", report.saved())];
     if report.from_other_copies > 0 {
         rows.push((
             "filled in",
@@ -86,10 +79,7 @@ fn human(args: &SalvageArgs, report: &Salvage, warnings: Vec<String>) -> String 
     }
     rows.extend(report.losses().into_iter().map(|loss| ("loses", loss)));
     rows.extend(warnings.into_iter().map(|text| ("warning", text)));
-    let mut out = format!(
-        "{}: {verdict}\n",
-        escape(&args.output.display().to_string())
-    );
+    let mut out = format!("{}: {verdict}\n", escape(&args.output.display().to_string()));
     for (name, value) in rows {
         out += &format!("  {name:<11}{}\n", escape(&value));
     }

@@ -58,11 +58,7 @@ pub fn run(args: &ShowArgs, context: &Context) -> CommandResult {
         return saved_plan::show(args, file, context).map(|()| exit::OK);
     }
     let hosts = args.hosts.request(context)?;
-    let RecordedRun {
-        run,
-        records,
-        overtaken,
-    } = read_run(&args.run, &hosts, context)?;
+    let RecordedRun { run, records, overtaken } = read_run(&args.run, &hosts, context)?;
     let page = || {
         let reach = connection_flags(&hosts.inventory, &hosts.variables, &hosts.connection);
         let plan = Tracker::fold(&records).plan.ok_or_else(no_plan)?;
@@ -72,16 +68,8 @@ pub fn run(args: &ShowArgs, context: &Context) -> CommandResult {
         if let Some(why) = &overtaken {
             review.mark_overtaken(why);
         }
-        let command = SHOW
-            .on(reach)
-            .operand(&run)
-            .option("--format", "json")
-            .to_string();
-        let footer = Footer {
-            origin: Vec::new(),
-            command,
-            digest: None,
-        };
+        let command = SHOW.on(reach).operand(&run).option("--format", "json").to_string();
+        let footer = Footer { origin: Vec::new(), command, digest: None };
         Ok::<_, Failure>((review, footer))
     };
     let mut impact = Impact::of_journal(&records);
@@ -92,11 +80,7 @@ pub fn run(args: &ShowArgs, context: &Context) -> CommandResult {
         ShowFormat::Json => print_json(&journal_json(&records, impact.as_ref()))?,
         ShowFormat::Table => {
             let lines = impact.map(|impact| impact.text(stdout_style()));
-            print(&format!(
-                "{}\n{}",
-                replay(&records),
-                lines.unwrap_or_default()
-            ))?;
+            print(&format!("{}\n{}", replay(&records), lines.unwrap_or_default()))?;
         }
         ShowFormat::Markdown => {
             let (review, footer) = page()?;

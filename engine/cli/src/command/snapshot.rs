@@ -78,20 +78,10 @@ fn run_inspect(args: &SnapshotArgs, context: &Context) -> CommandResult {
 }
 
 fn run_verify(args: &SnapshotArgs, context: &Context) -> CommandResult {
-    let expected = args
-        .sha256
-        .as_deref()
-        .map(parse_sha256)
-        .transpose()
-        .map_err(|error| {
-            Failure::input(
-                error,
-                "use the 64 hex digits that `sha256sum` prints".to_owned(),
-            )
-        })?;
-    let allow = Allow {
-        missing_hash: args.allow_missing_hash,
-    };
+    let expected = args.sha256.as_deref().map(parse_sha256).transpose().map_err(|error| {
+        Failure::input(error, "use the 64 hex digits that `sha256sum` prints".to_owned())
+    })?;
+    let allow = Allow { missing_hash: args.allow_missing_hash };
     let plain = match (args.open(context), args.format) {
         (Err(BackupError::Search(error)), Format::Json) => {
             print_json(&json!({ "verdict": "unreadable", "reason": error.to_string() }))?;
@@ -163,10 +153,7 @@ fn human(plain: &PlainSnapshot, report: &SnapshotReport) -> String {
         SnapshotVerdict::NoTrailingHash { .. } => style.warn("no trailing hash"),
         SnapshotVerdict::Invalid { .. } => style.bad("INVALID"),
     };
-    let mut out = format!(
-        "{}: {verdict}\n",
-        escape(&plain.origin().display().to_string())
-    );
+    let mut out = format!("{}: {verdict}\n", escape(&plain.origin().display().to_string()));
     if let Some(what) = plain.other_format() {
         out += &format!("  it is {what}\n");
     }
@@ -174,20 +161,14 @@ fn human(plain: &PlainSnapshot, report: &SnapshotReport) -> String {
         out += &format!("  {}\n", escape(&reason.to_string()));
     }
     let mut rows = vec![
-        (
-            "size",
-            format!("{} ({} bytes)", bytes(report.size), report.size),
-        ),
+        ("size", format!("{} ({} bytes)", bytes(report.size), report.size)),
         ("sha256", report.sha256.clone()),
     ];
     if let Some(db) = &report.database {
         rows.extend([
             ("hash", format!("{:08x}", db.hash)),
             ("revision", db.revision.to_string()),
-            (
-                "keys",
-                format!("{} entries, {} alive", db.total_key, db.readable_keys()),
-            ),
+            ("keys", format!("{} entries, {} alive", db.total_key, db.readable_keys())),
             (
                 "compacted",
                 if db.compact_revision < 0 {
@@ -196,25 +177,11 @@ fn human(plain: &PlainSnapshot, report: &SnapshotReport) -> String {
                     db.compact_revision.to_string()
                 },
             ),
-            (
-                "members",
-                db.members
-                    .iter()
-                    .map(|m| m.name.as_str())
-                    .collect::<Vec<_>>()
-                    .join(", "),
-            ),
-            (
-                "cluster version",
-                db.cluster_version
-                    .clone()
-                    .unwrap_or_else(|| "not stored".into()),
-            ),
+            ("members", db.members.iter().map(|m| m.name.as_str()).collect::<Vec<_>>().join(", ")),
+            ("cluster version", db.cluster_version.clone().unwrap_or_else(|| "not stored".into())),
             (
                 "needs etcd",
-                db.server_fit
-                    .least
-                    .map_or_else(|| "unknown".into(), |v| format!("{v} or later")),
+                db.server_fit.least.map_or_else(|| "unknown".into(), |v| format!("{v} or later")),
             ),
             ("authentication", auth(&db.auth)),
         ]);

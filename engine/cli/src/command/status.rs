@@ -68,11 +68,7 @@ pub enum StatusFormat {
 
 impl StatusArgs {
     const fn depth(&self) -> Depth {
-        if self.deep || self.bundle.is_some() {
-            Depth::Deep
-        } else {
-            Depth::Quick
-        }
+        if self.deep || self.bundle.is_some() { Depth::Deep } else { Depth::Quick }
     }
 }
 
@@ -84,11 +80,7 @@ pub fn run(args: &StatusArgs, context: &Context) -> CommandResult {
     if args.fleet.is_used()? {
         return fleet::run(args, context);
     }
-    if let Some(file) = args
-        .bundle
-        .as_ref()
-        .filter(|file| file.symlink_metadata().is_ok())
-    {
+    if let Some(file) = args.bundle.as_ref().filter(|file| file.symlink_metadata().is_ok()) {
         return Err(Failure::input(
             format!("`{}` already exists", file.display()),
             "remove it, or name another file with --bundle".to_owned(),
@@ -163,13 +155,7 @@ pub(super) fn show(
 }
 
 fn screen(examination: &Examination, context: &Context) -> Result<Screen, Failure> {
-    let Examination {
-        view,
-        findings,
-        backups,
-        cluster,
-        ..
-    } = examination;
+    let Examination { view, findings, backups, cluster, .. } = examination;
     let diagnosed = Diagnosed {
         view,
         findings,
@@ -246,10 +232,7 @@ fn warn_of_leftovers(screen: &mut Screen, leftovers: &[Leftover]) {
     };
     let mut details: Vec<_> = leftovers.iter().map(place).collect();
     details.push("delete them once the cluster has all of its data, and a newer backup".to_owned());
-    screen.warn(
-        format!("{LEFTOVERS}, which no unfinished run needs:"),
-        details,
-    );
+    screen.warn(format!("{LEFTOVERS}, which no unfinished run needs:"), details);
 }
 
 fn issued(view: &View) -> Vec<IssuedCertificate> {

@@ -28,10 +28,7 @@ pub fn run(args: &VarsArgs, context: &Context) -> CommandResult {
     let inventory = read(&args.inventory.request(), context)?;
     let host = HostName::new(&args.host);
     if !inventory.has_host(&host) {
-        let help = format!(
-            "{inventory} lists its hosts",
-            inventory = INVENTORY.with("hosts")
-        );
+        let help = format!("{inventory} lists its hosts", inventory = INVENTORY.with("hosts"));
         return Err(Failure::input(
             format!("the inventory has no host `{}`", escape(&args.host)),
             help,

@@ -10,29 +10,10 @@ use crate::command::Cli;
 
 /// Headings for the options that `exec` doesn't share with `status`.
 const GROUPS: [(&str, &[&str]); 4] = [
-    (
-        "Preview options",
-        &[
-            "dry-run",
-            "diff",
-            "offline",
-            "given",
-            "list-hosts",
-            "syntax-check",
-        ],
-    ),
+    ("Preview options", &["dry-run", "diff", "offline", "given", "list-hosts", "syntax-check"]),
     ("Override options", &["override", "reason"]),
     ("Output options", &["format", "quiet"]),
-    (
-        "StatefulSet options",
-        &[
-            "statefulset",
-            "namespace",
-            "context",
-            "kubeconfig",
-            "container",
-        ],
-    ),
+    ("StatefulSet options", &["statefulset", "namespace", "context", "kubeconfig", "container"]),
 ];
 
 pub fn all_options() -> Option<String> {

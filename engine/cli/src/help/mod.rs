@@ -22,17 +22,8 @@ pub use suggestions::suggest;
 
 const WIDTH: usize = 100;
 /// Other commands show these in `-h`, but `exec` has too many options for one screen.
-const RARE_IN_EXEC: [&str; 9] = [
-    "statefulset",
-    "namespace",
-    "offline",
-    "format",
-    "step",
-    "digest",
-    "quiet",
-    "limit",
-    "fleet",
-];
+const RARE_IN_EXEC: [&str; 9] =
+    ["statefulset", "namespace", "offline", "format", "step", "digest", "quiet", "limit", "fleet"];
 
 /// All commands, with their options under headings.
 pub fn commands() -> Command {
@@ -41,11 +32,7 @@ pub fn commands() -> Command {
 
 /// Puts the options of a command and its subcommands under headings.
 pub fn arranged(command: Command) -> Command {
-    let command = if command.get_name() == "exec" {
-        on_one_screen(command)
-    } else {
-        command
-    };
+    let command = if command.get_name() == "exec" { on_one_screen(command) } else { command };
     with_headings(command, &shared_headings())
 }
 
@@ -67,17 +54,11 @@ fn on_one_screen(exec: Command) -> Command {
     let complete = exec.get_after_help().cloned().unwrap_or_default();
     let text = complete.to_string();
     let short: Vec<_> = text.lines().take(1 + SHORT_EXAMPLES).collect();
-    let is_rare = |option: &Arg| {
-        option
-            .get_long()
-            .is_some_and(|name| RARE_IN_EXEC.contains(&name))
-    };
-    exec.after_help(short.join("\n"))
-        .after_long_help(complete)
-        .mut_args(|option| {
-            let is_hidden = option.is_hide_short_help_set() || is_rare(&option);
-            option.hide_short_help(is_hidden)
-        })
+    let is_rare = |option: &Arg| option.get_long().is_some_and(|name| RARE_IN_EXEC.contains(&name));
+    exec.after_help(short.join("\n")).after_long_help(complete).mut_args(|option| {
+        let is_hidden = option.is_hide_short_help_set() || is_rare(&option);
+        option.hide_short_help(is_hidden)
+    })
 }
 
 // clap's `next_help_heading` on a flattened struct would also apply to the options after it.
@@ -96,9 +77,7 @@ fn with_headings(command: Command, headings: &[(&'static str, Command)]) -> Comm
         };
         option.help_heading(found.map(|(heading, _)| *heading))
     };
-    command
-        .mut_args(arrange)
-        .mut_subcommands(|inner| with_headings(inner, headings))
+    command.mut_args(arrange).mut_subcommands(|inner| with_headings(inner, headings))
 }
 
 /// The list of all commands, if the command line is `runbook help`.
@@ -159,11 +138,7 @@ fn named_runbook(words: &[OsString]) -> Option<String> {
         .arg(help.action(ArgAction::Count));
     let matches = lenient.try_get_matches_from(words).ok()?;
     let (_, matches) = matches.subcommand()?;
-    matches
-        .try_get_one::<String>("runbook")
-        .ok()?
-        .filter(|name| !name.is_empty())
-        .cloned()
+    matches.try_get_one::<String>("runbook").ok()?.filter(|name| !name.is_empty()).cloned()
 }
 
 /// A heading, and names with their descriptions. Empty if there are no names.

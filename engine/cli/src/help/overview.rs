@@ -25,68 +25,15 @@ const GROUPS: [(&str, &[&str]); 10] = [
     ),
     (
         "Plans and runs",
-        &[
-            "exec", "plan", "runs", "show", "resume", "rollback", "unlock", "schedule",
-        ],
+        &["exec", "plan", "runs", "show", "resume", "rollback", "unlock", "schedule"],
     ),
-    (
-        "Set up",
-        &[
-            "adopt",
-            "preflight",
-            "capacity",
-            "inventory",
-            "vars",
-            "monitor",
-        ],
-    ),
-    (
-        "Backups",
-        &["backups", "rehearse", "keys", "restore-keys", "snapshot"],
-    ),
-    (
-        "Outages",
-        &[
-            "start",
-            "recover-majority",
-            "recover-nospace",
-            "recover-corrupt",
-        ],
-    ),
-    (
-        "Maintain",
-        &[
-            "maintain",
-            "rolling-restart",
-            "upgrade",
-            "downgrade",
-            "retire",
-        ],
-    ),
-    (
-        "Reconfigure",
-        &[
-            "configure",
-            "set-quota",
-            "member-update",
-            "move-data",
-            "convert",
-        ],
-    ),
-    (
-        "Secure",
-        &[
-            "rotate-certs",
-            "rotate-ca",
-            "csr",
-            "enable-tls",
-            "enable-auth",
-        ],
-    ),
-    (
-        "Write runbooks",
-        &["view", "check", "fmt", "test", "simulate", "lsp"],
-    ),
+    ("Set up", &["adopt", "preflight", "capacity", "inventory", "vars", "monitor"]),
+    ("Backups", &["backups", "rehearse", "keys", "restore-keys", "snapshot"]),
+    ("Outages", &["start", "recover-majority", "recover-nospace", "recover-corrupt"]),
+    ("Maintain", &["maintain", "rolling-restart", "upgrade", "downgrade", "retire"]),
+    ("Reconfigure", &["configure", "set-quota", "member-update", "move-data", "convert"]),
+    ("Secure", &["rotate-certs", "rotate-ca", "csr", "enable-tls", "enable-auth"]),
+    ("Write runbooks", &["view", "check", "fmt", "test", "simulate", "lsp"]),
     ("Reference", &["explain", "man", "completions"]),
 ];
 
@@ -154,9 +101,7 @@ pub fn complete(commands: &Command) -> String {
 }
 
 pub fn shipped_names() -> impl Iterator<Item = &'static str> {
-    RUNBOOKS
-        .iter()
-        .map(|file| file.name.trim_end_matches(".etcdrb"))
+    RUNBOOKS.iter().map(|file| file.name.trim_end_matches(".etcdrb"))
 }
 
 fn about(shipped: &str) -> Option<String> {

@@ -33,10 +33,7 @@ fn is_explained(name: &str, guard: &str) -> bool {
 /// None if the name isn't that of a valid runbook.
 pub fn describe(command: &str, name: &str, environment: &Environment) -> Option<String> {
     let source = find(name, &environment.runbook_path).ok();
-    if source
-        .as_ref()
-        .is_some_and(|file| is_plan_file(file.text.as_bytes()))
-    {
+    if source.as_ref().is_some_and(|file| is_plan_file(file.text.as_bytes())) {
         return None;
     }
     let name = escape(&quoted(name));
@@ -50,11 +47,7 @@ pub fn describe(command: &str, name: &str, environment: &Environment) -> Option<
     };
     let parameters = runbook.settable_parameters().into_iter();
     let parameters = parameters.map(|p| parameter(p, owner(p, &runbook)));
-    let options = if command == "exec" {
-        COMMON_EXEC_OPTIONS
-    } else {
-        ""
-    };
+    let options = if command == "exec" { COMMON_EXEC_OPTIONS } else { "" };
     Some(format!(
         "{}\n\nUsage: runbook {command} {name} [OPTIONS]\n\n{options}{}{}\
          `runbook {command} --help` lists all options, and `runbook view {name}` prints the steps.\n",
@@ -103,23 +96,16 @@ pub(super) fn parameter_names(name: &str, environment: &Environment) -> Option<V
 /// The runbook itself, or the one after it whose parameter this is.
 fn owner<'r>(parameter: &Parameter, runbook: &'r CheckedRunbook) -> &'r CheckedRunbook {
     let mut all = runbook.with_later_runbooks().into_iter();
-    all.find(|one| {
-        one.parameters()
-            .iter()
-            .any(|own| std::ptr::eq(own, parameter))
-    })
-    .unwrap_or(runbook)
+    all.find(|one| one.parameters().iter().any(|own| std::ptr::eq(own, parameter)))
+        .unwrap_or(runbook)
 }
 
 fn parameter(parameter: &Parameter, runbook: &CheckedRunbook) -> (String, String) {
     let ty = parameter.written_type();
-    let written = parameter.default.as_ref().and_then(|value| {
-        runbook
-            .sources()
-            .first()?
-            .text
-            .get(value.span.start..value.span.end)
-    });
+    let written = parameter
+        .default
+        .as_ref()
+        .and_then(|value| runbook.sources().first()?.text.get(value.span.start..value.span.end));
     let default = match written {
         None if parameter.computed.is_some() => "set by its `run` line".to_owned(),
         Some(_) if *parameter.ty.item() == Type::Secret => "has a default".to_owned(),
@@ -127,30 +113,21 @@ fn parameter(parameter: &Parameter, runbook: &CheckedRunbook) -> (String, String
         None if ty.ends_with('?') => "optional".to_owned(),
         None => "required".to_owned(),
     };
-    let text = format!(
-        "{} [{}, {default}]",
-        parameter.doc,
-        ty.trim_end_matches('?')
-    );
+    let text = format!("{} [{}, {default}]", parameter.doc, ty.trim_end_matches('?'));
     (parameter.name.value.clone(), escape(text.trim()))
 }
 
 /// Empty if `runbook explain` describes every use of the override.
 fn describe_override(name: &str, runbook: &CheckedRunbook) -> String {
     let is_meant = |guard: &&GuardUse| guard.override_name.iter().any(|n| n.value == name);
-    let guards = runbook
-        .with_later_runbooks()
-        .into_iter()
-        .flat_map(guards_of);
+    let guards = runbook.with_later_runbooks().into_iter().flat_map(guards_of);
     let overridden: Vec<_> = guards.filter(is_meant).collect();
     let written = overridden.iter().filter_map(|used| {
         let (guard, is_negated) = used.as_built_in()?;
         let entry = guard.name.entry();
         Some((entry.name, entry.doc, is_negated))
     });
-    let implied = IMPLIED_GUARDS
-        .iter()
-        .filter(|guard| guard.override_name == Some(name));
+    let implied = IMPLIED_GUARDS.iter().filter(|guard| guard.override_name == Some(name));
     let implied = implied.map(|guard| (guard.name, guard.doc, false));
     let guards = std::collections::BTreeSet::from_iter(written.chain(implied));
     let mut sentences = Vec::new();
@@ -162,9 +139,7 @@ fn describe_override(name: &str, runbook: &CheckedRunbook) -> String {
             sentences.push(format!("Overrides `{guard}`, which holds when {doc}."));
         }
     }
-    let own = overridden
-        .iter()
-        .filter(|used| used.as_built_in().is_none());
+    let own = overridden.iter().filter(|used| used.as_built_in().is_none());
     sentences.extend(own.map(|used| describe_condition(used, runbook)));
     sentences.dedup();
     sentences.join(" ")

@@ -92,9 +92,7 @@ fn suggest_parameter(
     let word = word.split('=').next()?;
     let name = word.trim_start_matches("--").replace('-', "_");
     if names.contains(&name) {
-        return Some(format!(
-            "`{name}` is a parameter of {runbook}: pass it as `-e {name}=VALUE`"
-        ));
+        return Some(format!("`{name}` is a parameter of {runbook}: pass it as `-e {name}=VALUE`"));
     }
     let parameters = if names.is_empty() {
         format!("; {runbook} has no parameters")
@@ -117,9 +115,7 @@ fn suggest_option(error: &clap::Error) -> Option<String> {
         return None;
     };
     let option = option.split('=').next()?;
-    let is_plan = std::env::args_os()
-        .nth(1)
-        .is_some_and(|word| word == "plan");
+    let is_plan = std::env::args_os().nth(1).is_some_and(|word| word == "plan");
     match option {
         "--waves" | "--bake" | "--bake-check" => {
             return Some(format!(
@@ -163,15 +159,8 @@ fn suggest_exec(error: &clap::Error) -> Option<String> {
             job.command()
         )),
         jobs => {
-            let commands: Vec<_> = jobs
-                .iter()
-                .map(|job| format!("`{}`", job.command()))
-                .collect();
-            Some(format!(
-                "`{}` isn't a command; run {}",
-                escape(word),
-                commands.join(" or ")
-            ))
+            let commands: Vec<_> = jobs.iter().map(|job| format!("`{}`", job.command())).collect();
+            Some(format!("`{}` isn't a command; run {}", escape(word), commands.join(" or ")))
         }
     }
 }

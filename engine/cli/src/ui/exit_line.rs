@@ -130,10 +130,7 @@ pub fn begin_later_run() {
         if let Some(earlier) = exit.held.take() {
             let _ = print(&format!("{earlier}\n"));
         }
-        *exit = ExitLine {
-            has_changed: exit.has_changed,
-            ..ExitLine::default()
-        };
+        *exit = ExitLine { has_changed: exit.has_changed, ..ExitLine::default() };
     });
 }
 

@@ -22,11 +22,7 @@ pub fn describe(notice: Notice<'_>, view: ViewOptions, style: Style) -> String {
         Notice::Warning(text) => {
             let line = format!("{} {}", style.warn("warning:"), escape(text));
             // In a log, each warning stays on one line, where a search finds it.
-            if stderr_is_terminal() {
-                wrap(&line, style.width, "  ") + "\n"
-            } else {
-                line + "\n"
-            }
+            if stderr_is_terminal() { wrap(&line, style.width, "  ") + "\n" } else { line + "\n" }
         }
         Notice::Diagnostic(diagnostic) => render(diagnostic, style),
         Notice::Unfinished(run) => describe_unfinished(run, style),
@@ -39,11 +35,9 @@ pub fn describe(notice: Notice<'_>, view: ViewOptions, style: Style) -> String {
         {
             human(plan, style, view.detail()) + "\n"
         }
-        Notice::Starting {
-            plan,
-            view: observed,
-            ..
-        } => details(plan, style, view.detail()) + &preamble(plan, observed, style),
+        Notice::Starting { plan, view: observed, .. } => {
+            details(plan, style, view.detail()) + &preamble(plan, observed, style)
+        }
         Notice::Planned(plan) => human(plan, style, view.detail()),
         Notice::PlanDrift { made_s, drift } => format!(
             "{} since the plan was made at {}:\n{}\n",
@@ -51,30 +45,18 @@ pub fn describe(notice: Notice<'_>, view: ViewOptions, style: Style) -> String {
             timestamp(made_s),
             format_drift(drift, style)
         ),
-        Notice::InventoryDrift {
-            run,
-            drift,
-            is_accepted,
-        } => format!(
+        Notice::InventoryDrift { run, drift, is_accepted } => format!(
             "{} since run {run} was planned{}:\n{}",
             style.warn("The inventory changed"),
-            if is_accepted {
-                "; its original plan still applies"
-            } else {
-                ""
-            },
+            if is_accepted { "; its original plan still applies" } else { "" },
             format_drift(drift, style)
         ),
-        Notice::Takeover {
-            plan,
-            state,
-            is_undone,
-        } => describe_takeover(plan, state, is_undone, style),
-        Notice::Continuing {
-            plan,
-            state,
-            is_undone,
-        } => describe_continuation(plan, state, is_undone, style),
+        Notice::Takeover { plan, state, is_undone } => {
+            describe_takeover(plan, state, is_undone, style)
+        }
+        Notice::Continuing { plan, state, is_undone } => {
+            describe_continuation(plan, state, is_undone, style)
+        }
         Notice::CleaningUp { earlier: Some(run) } => {
             format!("{} {run}\n", style.bold("Cleaning up after"))
         }
@@ -88,9 +70,7 @@ pub fn describe(notice: Notice<'_>, view: ViewOptions, style: Style) -> String {
 /// Starts each line with the cluster that it is about.
 pub fn with_cluster_name(cluster: &str, text: &str) -> String {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
-    lines
-        .map(|line| format!("{}: {line}\n", escape(cluster)))
-        .collect()
+    lines.map(|line| format!("{}: {line}\n", escape(cluster))).collect()
 }
 
 /// What the run is, and what to do about it.

@@ -14,10 +14,7 @@ pub struct ViewOptions {
 
 impl ViewOptions {
     pub const fn detail(self) -> Detail {
-        Detail {
-            verbose: self.verbose > 0,
-            diff: self.diff,
-        }
+        Detail { verbose: self.verbose > 0, diff: self.diff }
     }
 }
 

@@ -37,11 +37,7 @@ pub struct ClusterRow {
 
 impl ClusterRow {
     pub fn new(code: u8, note: impl Into<String>) -> Self {
-        Self {
-            code,
-            note: note.into(),
-            ..Self::default()
-        }
+        Self { code, note: note.into(), ..Self::default() }
     }
 }
 

@@ -44,15 +44,8 @@ pub fn fleet_review(
     footer: Option<&Footer>,
 ) -> Result<String, Failure> {
     let plan_of = |at| planned.plan_for_review(at);
-    let review = || {
-        review_fleet(
-            &planned.plan,
-            &planned.outlines,
-            &planned.refused,
-            detail,
-            plan_of,
-        )
-    };
+    let review =
+        || review_fleet(&planned.plan, &planned.outlines, &planned.refused, detail, plan_of);
     Ok(match format {
         PlanFormat::Human => fleet_text(&review()?, stdout_style(), detail),
         PlanFormat::Markdown => fleet_markdown(&review()?, footer),

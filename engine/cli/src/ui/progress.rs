@@ -67,9 +67,7 @@ impl ProgressView {
             ProgressFormat::Human | ProgressFormat::Plain => Renderer::Plain,
             ProgressFormat::Jsonl => Renderer::Jsonl,
         };
-        let echo = matches!(renderer, Renderer::Live(_))
-            .then(NoEcho::begin)
-            .flatten();
+        let echo = matches!(renderer, Renderer::Live(_)).then(NoEcho::begin).flatten();
         let mut state = ViewState {
             sink,
             position: None,
@@ -144,10 +142,7 @@ impl ProgressView {
 
     fn with<T>(&self, act: impl FnOnce(&mut ViewState) -> T) -> T {
         // A panic elsewhere must not break the operator's view.
-        let mut state = self
-            .0
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut state = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         act(&mut state)
     }
 }
@@ -192,10 +187,7 @@ impl RunUi for ProgressView {
             if follows_plan {
                 return read_answer(&question);
             }
-            let lines = tracker
-                .plan
-                .iter()
-                .map(|plan| Impact::of_plan(plan).text(stderr_style()));
+            let lines = tracker.plan.iter().map(|plan| Impact::of_plan(plan).text(stderr_style()));
             read_answer(&format!("\n{}{question}", String::from_iter(lines)))
         };
         self.prompt(ask).is_some_and(|answer| answer == cluster)
@@ -212,10 +204,7 @@ impl RunUi for ProgressView {
         }
         let choices = "(N)o, stop here (`resume` continues); (y)es; (c)ontinue without asking";
         let answer = self.prompt(|tracker| {
-            read_answer(&format!(
-                "\n{}\n{choices}: ",
-                step_question(tracker, step.number)
-            ))
+            read_answer(&format!("\n{}\n{choices}: ", step_question(tracker, step.number)))
         });
         match answer.unwrap_or_default().to_lowercase().as_str() {
             "y" | "yes" => true,
@@ -259,14 +248,10 @@ impl ViewState {
         self.tracker.apply(at_ms, event);
         match event {
             Event::StepStarted { step } if !self.tracker.is_skipped(*step) => {
-                let (number, count) = (
-                    self.tracker.shown_number(*step),
-                    self.tracker.step_count(*step),
-                );
-                self.position = Some(format!(
-                    "step {number}/{count} {}",
-                    self.tracker.step_title(*step)
-                ));
+                let (number, count) =
+                    (self.tracker.shown_number(*step), self.tracker.step_count(*step));
+                self.position =
+                    Some(format!("step {number}/{count} {}", self.tracker.step_title(*step)));
             }
             Event::RollbackStarted { .. } => self.position = Some("rolling back".to_owned()),
             _ => {}

@@ -39,21 +39,12 @@ pub fn describe_dry_run(plan: &Plan, state: &RunState, is_rollback: bool, style:
 
 fn remaining_work(plan: &Plan, state: &RunState, is_undone: bool, style: Style) -> String {
     if is_undone {
-        return format!(
-            "A rollback undoes these steps:\n\n{}",
-            steps_to_undo(plan, state, style)
-        );
+        return format!("A rollback undoes these steps:\n\n{}", steps_to_undo(plan, state, style));
     }
     let quorum = state.quorum.unwrap_or(plan.quorum_before);
-    let mut out = format!(
-        "This is left to do:\n\n{}",
-        remaining_steps(plan, state.cursor, quorum, style)
-    );
-    for (number, progress) in state
-        .steps
-        .iter()
-        .filter(|(number, _)| !state.is_passed(**number))
-    {
+    let mut out =
+        format!("This is left to do:\n\n{}", remaining_steps(plan, state.cursor, quorum, style));
+    for (number, progress) in state.steps.iter().filter(|(number, _)| !state.is_passed(**number)) {
         let done = progress.hosts.iter().filter(|(_, host)| {
             matches!(host.forward.phase(), WorkPhase::Done { .. }) && !host.is_reverted()
         });
@@ -79,11 +70,8 @@ fn steps_to_undo(plan: &Plan, state: &RunState, style: Style) -> String {
     let steps: Vec<_> = plan.steps().collect();
     let may_run = steps_that_may_run(plan, state, true);
     for step in steps.into_iter().rev() {
-        let title = format!(
-            "{:>3}. {}",
-            plan.shown_number(step.number),
-            style.bold(escape(&step.title))
-        );
+        let title =
+            format!("{:>3}. {}", plan.shown_number(step.number), style.bold(escape(&step.title)));
         let role = &step.role;
         if role.hook.is_some() || role.cleans_up_from.is_some() || role.taken_back_by.is_some() {
             if may_run.contains(&step.number) {
@@ -113,23 +101,15 @@ fn undo_by_hosts<'p>(
 ) -> Vec<(String, Vec<&'p HostName>)> {
     let mut groups: Vec<(String, Vec<_>)> = Vec::new();
     for work in &step.work {
-        let mut lines: Vec<_> = undo_actions(plan, step, &work.host, state)
-            .iter()
-            .map(describe_undo)
-            .collect();
+        let mut lines: Vec<_> =
+            undo_actions(plan, step, &work.host, state).iter().map(describe_undo).collect();
         let progress = state.steps.get(&step.number);
         if progress.is_some_and(|progress| progress.host(&work.host).forward.may_have_changed()) {
             if !lines.is_empty() {
-                let undone = work
-                    .actions
-                    .iter()
-                    .filter(|planned| !planned.undo.is_empty());
+                let undone = work.actions.iter().filter(|planned| !planned.undo.is_empty());
                 lines.extend(undone.map(|planned| format!("to take back: {}", planned.summary)));
             }
-            let permanent = work
-                .actions
-                .iter()
-                .filter(|planned| lacks_undo(plan, planned));
+            let permanent = work.actions.iter().filter(|planned| lacks_undo(plan, planned));
             lines.extend(permanent.map(|planned| format!("no undo for: {}", planned.summary)));
         }
         let text = lines.join("\n");

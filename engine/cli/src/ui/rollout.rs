@@ -70,10 +70,7 @@ impl RolloutUi for RolloutView {
                 self.print_details(&outcome);
             }
             let has_steps = cluster.phase == Phase::Running && format != ProgressFormat::Quiet;
-            let now = (
-                cluster.phase,
-                String::from_iter(has_steps.then_some(&*cluster.note)),
-            );
+            let now = (cluster.phase, String::from_iter(has_steps.then_some(&*cluster.note)));
             let is_news = match self.printed.insert(at, now.clone()) {
                 Some(before) => before.0 != now.0 || before.1 != now.1 && !now.1.is_empty(),
                 None => cluster.phase < Phase::Waiting,

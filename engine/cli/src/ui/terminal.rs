@@ -25,12 +25,8 @@ pub struct Terminal {
 impl Terminal {
     /// From now on, long work shows its progress.
     pub fn start(view: ViewOptions) -> Self {
-        let terminal = Self {
-            view,
-            sink: Sink::Stderr,
-            run: Arc::default(),
-            asking: Arc::default(),
-        };
+        let terminal =
+            Self { view, sink: Sink::Stderr, run: Arc::default(), asking: Arc::default() };
         let run = Arc::clone(&terminal.run);
         ticker::start(stderr_is_terminal(), move |work| {
             let run = lock(&run).upgrade();
@@ -99,10 +95,7 @@ impl Ui for Terminal {
 
     fn for_cluster(&self) -> Arc<dyn ClusterUi> {
         Arc::new(Self {
-            view: ViewOptions {
-                format: ProgressFormat::Quiet,
-                ..self.view
-            },
+            view: ViewOptions { format: ProgressFormat::Quiet, ..self.view },
             sink: Sink::Buffer(Arc::default()),
             run: Arc::default(),
             asking: Arc::clone(&self.asking),

@@ -18,10 +18,7 @@ struct Screen {
     is_stopped: bool,
 }
 
-static SCREEN: Mutex<Screen> = Mutex::new(Screen {
-    has_line: false,
-    is_stopped: false,
-});
+static SCREEN: Mutex<Screen> = Mutex::new(Screen { has_line: false, is_stopped: false });
 
 fn screen() -> MutexGuard<'static, Screen> {
     SCREEN.lock().unwrap_or_else(PoisonError::into_inner)
@@ -37,11 +34,7 @@ pub fn start(is_terminal: bool, show_in_run: impl Fn(Option<String>) -> bool + S
             let current = activity::current().filter(|work| work.elapsed >= SHOWN_AFTER);
             let text = current.map(|work| {
                 let took_ms = i64::try_from(work.elapsed.as_millis()).unwrap_or(i64::MAX);
-                format!(
-                    "{}: {}",
-                    work.what,
-                    describe_transfer(work.done, work.total, took_ms)
-                )
+                format!("{}: {}", work.what, describe_transfer(work.done, work.total, took_ms))
             });
             if show_in_run(text.clone()) {
                 continue;

@@ -47,9 +47,7 @@ impl Obstacle {
 
     /// The guard's name and what it has observed, or the error.
     pub fn on_screen(&self) -> String {
-        self.guard
-            .as_ref()
-            .map_or_else(|| self.reason.clone(), RefusingGuard::headline)
+        self.guard.as_ref().map_or_else(|| self.reason.clone(), RefusingGuard::headline)
     }
 
     fn new(planned: &PlannedGuard, plan: &Plan, view: &View) -> Self {
@@ -86,23 +84,13 @@ fn is_beside_healthy_cluster(guard: &Guard, view: &View) -> bool {
 
 /// The run that makes a guard hold, or that the operator probably meant, on a cluster which has no fault.
 fn job_for(guard: &Guard, view: &View) -> Option<Job> {
-    if matches!(
-        guard,
-        Guard::Harmless {
-            harm: Harm::EmptyCluster { .. }
-        }
-    ) {
-        return Some(Job::Restore {
-            snapshot: None,
-            without: Vec::new(),
-        });
+    if matches!(guard, Guard::Harmless { harm: Harm::EmptyCluster { .. } }) {
+        return Some(Job::Restore { snapshot: None, without: Vec::new() });
     }
     if !matches!(guard, Guard::SameVersion { .. }) {
         return None;
     }
     let versions = view.cluster.serving().map(|(_, status)| &status.version);
     let newest = versions.max_by_key(|text| Version::parse(text))?;
-    Some(Job::Upgrade {
-        version: newest.clone(),
-    })
+    Some(Job::Upgrade { version: newest.clone() })
 }

@@ -79,24 +79,14 @@ pub fn after_refusal(obstacles: &[Obstacle], trials: &mut impl Trials) -> WayFor
 
 /// The operator asked for something else, so losses are left to the screen and question of `repair`.
 fn for_faults(diagnosis: Diagnosis) -> WayForward {
-    let Diagnosis {
-        view,
-        findings,
-        mut steps,
-        needs_own_screen,
-        doubt,
-        missing_flags,
-        repair,
-    } = diagnosis;
+    let Diagnosis { view, findings, mut steps, needs_own_screen, doubt, missing_flags, repair } =
+        diagnosis;
     steps.choices.clear();
     // A `status` with these flags would see more, but the request would be refused all the same.
     if !missing_flags.is_empty() {
         steps = NextSteps::task(format!("add `{}` to the command", missing_flags.join(" ")));
     }
-    let needs_decision = steps
-        .next
-        .as_ref()
-        .map_or(needs_own_screen, Suggestion::has_override);
+    let needs_decision = steps.next.as_ref().map_or(needs_own_screen, Suggestion::has_override);
     match &doubt {
         Some(doubt) => {
             let effect = format!("{}: {ASKS_FIRST}", doubt.condition());
@@ -114,10 +104,7 @@ fn for_faults(diagnosis: Diagnosis) -> WayForward {
         }
         None => {}
     }
-    WayForward {
-        faults: Some((findings, view)),
-        steps,
-    }
+    WayForward { faults: Some((findings, view)), steps }
 }
 
 /// Recommends the first offered runbook that would run.
@@ -159,15 +146,9 @@ impl Concessions {
             for offer in &obstacle.offers {
                 let (all, word, effect) = match offer {
                     Offer::Job(_) => continue,
-                    Offer::Variable {
-                        name,
-                        value,
-                        effect,
-                    } => (
-                        &mut self.variables,
-                        format!("{name}={value}"),
-                        (*effect).to_owned(),
-                    ),
+                    Offer::Variable { name, value, effect } => {
+                        (&mut self.variables, format!("{name}={value}"), (*effect).to_owned())
+                    }
                     Offer::Override(name) if name == ATTESTED_DEAD => (
                         &mut self.overrides,
                         name.clone(),
@@ -175,11 +156,9 @@ impl Concessions {
                             "continues despite {subject}; only safe if the members that it can't stop are off for good"
                         ),
                     ),
-                    Offer::Override(name) => (
-                        &mut self.overrides,
-                        name.clone(),
-                        format!("continues despite {subject}"),
-                    ),
+                    Offer::Override(name) => {
+                        (&mut self.overrides, name.clone(), format!("continues despite {subject}"))
+                    }
                 };
                 if !all.contains(&word) {
                     all.push(word);
@@ -192,10 +171,7 @@ impl Concessions {
 
     fn words(&self) -> String {
         let variables = self.variables.iter().map(|value| format!("-e {value}"));
-        let overrides = self
-            .overrides
-            .iter()
-            .map(|name| format!("--override {name}"));
+        let overrides = self.overrides.iter().map(|name| format!("--override {name}"));
         variables.chain(overrides).collect::<Vec<_>>().join(" ")
     }
 }
@@ -216,9 +192,8 @@ fn add_concessions(obstacles: &[Obstacle], trials: &mut impl Trials, steps: &mut
             Outcome::Runs(cost) => cost,
             Outcome::DoesNothing => "does nothing".to_owned(),
         };
-        let command = (trials.request())
-            .variables(concessions.variables)
-            .overrides(concessions.overrides);
+        let command =
+            (trials.request()).variables(concessions.variables).overrides(concessions.overrides);
         let effect = format!("{}; {cost}", concessions.effects.join("; "));
         steps.alternatives.push(Suggestion::new(command, effect));
         return;
@@ -231,9 +206,7 @@ fn add_concessions(obstacles: &[Obstacle], trials: &mut impl Trials, steps: &mut
         } else {
             refused_by(&remaining)
         };
-        steps
-            .rejected
-            .push(format!("{}: {why}", concessions.words()));
+        steps.rejected.push(format!("{}: {why}", concessions.words()));
     }
 }
 
@@ -276,10 +249,7 @@ mod tests {
             guard: reason.split_once(": ").map(|(name, text)| RefusingGuard {
                 runbook: "restart".to_owned(),
                 name: Some(name.to_owned()),
-                observations: vec![Observation {
-                    text: text.to_owned(),
-                    silent_host: None,
-                }],
+                observations: vec![Observation { text: text.to_owned(), silent_host: None }],
                 table: None,
                 line: None,
                 help: Vec::new(),
@@ -294,17 +264,11 @@ mod tests {
 
     #[test]
     fn an_override_only_gives_a_reason_that_is_new() {
-        let sick = obstacle(
-            "healthy: e1 is down",
-            vec![Offer::Override("sick".to_owned())],
-        );
+        let sick = obstacle("healthy: e1 is down", vec![Offer::Override("sick".to_owned())]);
         let full = obstacle("room: 2 MB free", vec![Offer::Override("full".to_owned())]);
         let mut concessions = Concessions::default();
         concessions.take_from(&[sick.clone(), full], &[sick]);
-        let effects = [
-            "continues despite healthy",
-            "continues despite room: 2 MB free",
-        ];
+        let effects = ["continues despite healthy", "continues despite room: 2 MB free"];
         assert_eq!(concessions.effects, effects);
     }
 

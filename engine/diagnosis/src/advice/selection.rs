@@ -40,11 +40,7 @@ pub struct NotChosen {
 impl NotChosen {
     pub fn new(runbook: impl Into<String>, why: impl Into<Unfit>) -> Self {
         let Unfit { reason, on_screen } = why.into();
-        Self {
-            runbook: runbook.into(),
-            reason,
-            on_screen,
-        }
+        Self { runbook: runbook.into(), reason, on_screen }
     }
 }
 
@@ -136,10 +132,7 @@ impl<P: PlannedRemedy> Selection<P> {
             let mut steps = steps_for_run(run, findings);
             let needs_person =
                 |found: &&Finding| found.cause != Cause::Locked && !found.cause.is_only_symptom();
-            for task in findings
-                .iter()
-                .filter(needs_person)
-                .filter_map(|found| found.task.as_ref())
+            for task in findings.iter().filter(needs_person).filter_map(|found| found.task.as_ref())
             {
                 steps.add_task(task);
             }
@@ -152,10 +145,9 @@ impl<P: PlannedRemedy> Selection<P> {
         });
         let mut steps = NextSteps::default();
         match &self.doubt {
-            Some(doubt) => steps.alternatives.extend(repair.map(|repair| Suggestion {
-                effect: Some(doubt.condition()),
-                ..repair
-            })),
+            Some(doubt) => steps.alternatives.extend(
+                repair.map(|repair| Suggestion { effect: Some(doubt.condition()), ..repair }),
+            ),
             None => steps.next = repair.or_else(|| Some(self.harmless_choice()?.command().into())),
         }
 
@@ -175,10 +167,7 @@ impl<P: PlannedRemedy> Selection<P> {
         if !has_run && self.task.is_none() && !findings.iter().any(Finding::is_obstacle) {
             for run in &self.not_chosen[self.blocked.clone()] {
                 steps.add_task(Task {
-                    text: format!(
-                        "fix what keeps {} from running: {}",
-                        run.runbook, run.reason
-                    ),
+                    text: format!("fix what keeps {} from running: {}", run.runbook, run.reason),
                     on_screen: Some(format!("clear the way for a repair: {}", run.on_screen)),
                 });
             }

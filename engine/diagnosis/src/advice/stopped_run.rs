@@ -51,10 +51,7 @@ pub fn with_stopped_run(
     }
 
     let own = run.next_steps();
-    let end = run
-        .summary
-        .as_ref()
-        .and_then(|summary| summary.end.as_ref());
+    let end = run.summary.as_ref().and_then(|summary| summary.end.as_ref());
     let is_by_operator = end.is_some_and(|end| *end == RunEnd::Interrupted || end.is_declined());
     if !is_by_operator || run.is_needless || own.next.is_none() {
         repair.alternatives.extend(own.next);
@@ -66,14 +63,7 @@ pub fn with_stopped_run(
             Some(effect) => format!("without that run: {effect}"),
             None => "repairs the cluster without that run".to_owned(),
         };
-        Suggestion {
-            effect: Some(effect),
-            ..next
-        }
+        Suggestion { effect: Some(effect), ..next }
     });
-    NextSteps {
-        choices: repair.choices,
-        alternatives: instead.into_iter().collect(),
-        ..own
-    }
+    NextSteps { choices: repair.choices, alternatives: instead.into_iter().collect(), ..own }
 }

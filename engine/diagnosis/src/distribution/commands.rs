@@ -42,10 +42,7 @@ impl Procedure {
         let mut procedure = Self::new(format!("Start {} with the existing data.", names(hosts)));
         // A start only returns once there is a quorum.
         for node in Node::all(view).filter(|node| hosts.contains(&node.host())) {
-            procedure.add(
-                node,
-                format!("systemctl restart --no-block {}", node.unit()),
-            );
+            procedure.add(node, format!("systemctl restart --no-block {}", node.unit()));
         }
         procedure
     }
@@ -56,17 +53,12 @@ impl Procedure {
             names(hosts)
         ));
         let through = Node::find(through, view)?;
-        let lost: Vec<_> = Node::all(view)
-            .filter(|node| hosts.contains(&node.host()))
-            .collect();
+        let lost: Vec<_> = Node::all(view).filter(|node| hosts.contains(&node.host())).collect();
         // etcd accepts no new member while another one is down, so all leave before the first joins.
         for node in &lost {
             procedure.stop(*node);
             if let Some(member) = view.entry_of(node.host()) {
-                procedure.add(
-                    through,
-                    through.removal(&member.name, node.spec.peer_address()),
-                );
+                procedure.add(through, through.removal(&member.name, node.spec.peer_address()));
             }
         }
         for node in lost {
@@ -91,19 +83,13 @@ impl Procedure {
             procedure.add(node, format!("# in {config}, add `force-new-cluster: \"true\"` to spec.storage.etcd.extraArgs"));
             procedure.add(node, format!("systemctl start {}", node.unit()));
             procedure.add(node, node.wait_for_k0s());
-            procedure.add(
-                node,
-                format!("# remove `force-new-cluster` from {config} again"),
-            );
+            procedure.add(node, format!("# remove `force-new-cluster` from {config} again"));
             procedure.stop(node);
         } else {
             if node.server.was_just_reset {
                 procedure.add(
                     node,
-                    format!(
-                        "rm {}",
-                        quote(&format!("{}/server/db/reset-flag", node.server.home))
-                    ),
+                    format!("rm {}", quote(&format!("{}/server/db/reset-flag", node.server.home))),
                 );
             }
             procedure.cluster_reset(node, &[]);
@@ -120,11 +106,7 @@ impl Procedure {
         view: &View,
     ) -> Option<Self> {
         let node = Node::find(place.host, view)?;
-        let choice = if view.has_named_backup() {
-            ""
-        } else {
-            ", the newest usable snapshot"
-        };
+        let choice = if view.has_named_backup() { "" } else { ", the newest usable snapshot" };
         let summary = format!(
             "Restore {}{choice}. It is at {}. {checks}",
             data.source,
@@ -134,10 +116,7 @@ impl Procedure {
         if let Some(transfer) = place.transfer {
             procedure.steps.insert(
                 0,
-                ManualStep {
-                    host: place.host.clone(),
-                    command: format!("# {transfer}"),
-                },
+                ManualStep { host: place.host.clone(), command: format!("# {transfer}") },
             );
         }
         let path = place.path;
@@ -153,10 +132,7 @@ impl Procedure {
     }
 
     fn new(summary: String) -> Self {
-        Self {
-            summary,
-            ..Self::default()
-        }
+        Self { summary, ..Self::default() }
     }
 
     fn after_stop(summary: String, source: &DataCopy<'_>, view: &View) -> Self {
@@ -167,20 +143,15 @@ impl Procedure {
     }
 
     fn add(&mut self, node: Node<'_>, command: String) {
-        self.steps.push(ManualStep {
-            host: node.host().clone(),
-            command,
-        });
+        self.steps.push(ManualStep { host: node.host().clone(), command });
     }
 
     fn stop(&mut self, node: Node<'_>) {
         self.add(node, format!("systemctl stop {}", node.unit()));
         // etcd's container outlives the unit. `rke2-killall.sh` would end all workloads, too.
         if node.server.distribution == Distribution::Rke2 {
-            let pattern = quote(&format!(
-                "^[^ ]*etcd --config-file={}/config",
-                node.server.data_dir()
-            ));
+            let pattern =
+                quote(&format!("^[^ ]*etcd --config-file={}/config", node.server.data_dir()));
             self.add(node, format!("while pkill -f {pattern}; do sleep 2; done"));
         }
     }
@@ -188,11 +159,7 @@ impl Procedure {
     /// Never the parent directory, which has the snapshots.
     fn move_data_away(&mut self, node: Node<'_>) {
         let dir = node.server.data_dir();
-        if node
-            .view
-            .data_dir(node.host())
-            .is_none_or(|found| found.exists)
-        {
+        if node.view.data_dir(node.host()).is_none_or(|found| found.exists) {
             self.add(node, format!("mv -T {} {}", quote(&dir), node.aside(&dir)));
         }
     }
@@ -221,11 +188,7 @@ impl Procedure {
             self.warnings.push("`k0s restore` only takes the archives of `k0s backup`, so this needs `etcdutl` from etcd's release".to_owned());
             self.add(
                 node,
-                format!(
-                    "etcdutl snapshot restore {} {}",
-                    quote(path),
-                    command_line(&flags)
-                ),
+                format!("etcdutl snapshot restore {} {}", quote(path), command_line(&flags)),
             );
             return;
         }
@@ -259,11 +222,8 @@ impl Procedure {
                 ),
             );
         }
-        let sourced: Vec<_> = server
-            .environment_files
-            .iter()
-            .map(|file| format!(". {}", quote(file)))
-            .collect();
+        let sourced: Vec<_> =
+            server.environment_files.iter().map(|file| format!(". {}", quote(file))).collect();
         let command = command_line(&words);
         if sourced.is_empty() {
             self.add(node, command);
@@ -341,21 +301,12 @@ impl Procedure {
         self.add(node, format!("mv -T {} {}", quote(&pki), node.aside(&pki)));
         self.add(
             through,
-            format!(
-                "{} >{TOKEN}",
-                through.k0s("token create --role=controller --expiry=1h")
-            ),
+            format!("{} >{TOKEN}", through.k0s("token create --role=controller --expiry=1h")),
         );
-        self.add(
-            node,
-            format!("# copy {TOKEN} from {} to this host", through.host()),
-        );
+        self.add(node, format!("# copy {TOKEN} from {} to this host", through.host()));
         let mut words = node.command_without(&["--token-file"]);
         words.insert(words.len().min(1), "install".to_owned());
-        self.add(
-            node,
-            format!("{} --force --token-file={TOKEN}", command_line(&words)),
-        );
+        self.add(node, format!("{} --force --token-file={TOKEN}", command_line(&words)));
         self.add(node, format!("systemctl start {}", node.unit()));
         self.add(node, node.wait_for_k0s());
     }
@@ -368,22 +319,14 @@ pub(super) fn give_up_data(view: &View) -> String {
         let mut procedure = Procedure::default();
         procedure.stop(node);
         procedure.move_data_away(node);
-        let steps: Vec<_> = procedure
-            .steps
-            .into_iter()
-            .map(|step| step.command)
-            .collect();
+        let steps: Vec<_> = procedure.steps.into_iter().map(|step| step.command).collect();
         commands.insert(format!("`{}`", steps.join(" && ")));
     }
     commands.into_iter().collect::<Vec<_>>().join(" or ")
 }
 
 fn command_line(words: &[String]) -> String {
-    words
-        .iter()
-        .map(|word| quote(word))
-        .collect::<Vec<_>>()
-        .join(" ")
+    words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
 }
 
 /// A reachable server with its member.
@@ -396,11 +339,7 @@ struct Node<'a> {
 
 impl<'a> Node<'a> {
     fn find(host: &HostName, view: &'a View) -> Option<Self> {
-        Some(Self {
-            spec: view.specs.get(host)?,
-            server: server(host, view)?,
-            view,
-        })
+        Some(Self { spec: view.specs.get(host)?, server: server(host, view)?, view })
     }
 
     fn all(view: &'a View) -> impl Iterator<Item = Self> {
@@ -420,20 +359,11 @@ impl<'a> Node<'a> {
     }
 
     fn program(self) -> String {
-        quote(
-            self.server
-                .command
-                .first()
-                .map_or(self.server.distribution.name(), String::as_str),
-        )
+        quote(self.server.command.first().map_or(self.server.distribution.name(), String::as_str))
     }
 
     fn k0s(self, arguments: &str) -> String {
-        format!(
-            "{} {arguments} --data-dir={}",
-            self.program(),
-            quote(&self.server.home)
-        )
+        format!("{} {arguments} --data-dir={}", self.program(), quote(&self.server.home))
     }
 
     /// Unlike the other units, k0s' doesn't wait for the server.
@@ -448,10 +378,7 @@ impl<'a> Node<'a> {
 
     fn command_without(self, flags: &[&str]) -> Vec<String> {
         let mut words = self.server.command.clone();
-        words.retain(|word| {
-            word.split_once('=')
-                .is_none_or(|(flag, _)| !flags.contains(&flag))
-        });
+        words.retain(|word| word.split_once('=').is_none_or(|(flag, _)| !flags.contains(&flag)));
         words
     }
 
@@ -461,9 +388,8 @@ impl<'a> Node<'a> {
             Distribution::Rke2 => 9345,
             Distribution::K3s | Distribution::K0s => self.server.api_port.unwrap_or(6443),
         };
-        let address = EndpointUrl::parse(&self.spec.peer_url())
-            .map(|url| url.host)
-            .unwrap_or_default();
+        let address =
+            EndpointUrl::parse(&self.spec.peer_url()).map(|url| url.host).unwrap_or_default();
         if address.contains(':') {
             format!("https://[{address}]:{port}")
         } else {
@@ -481,10 +407,9 @@ impl<'a> Node<'a> {
                 "{}/bin/kubectl --kubeconfig=/etc/rancher/rke2/rke2.yaml delete node {node}",
                 quote(&self.server.home)
             ),
-            Distribution::K0s => self.k0s(&format!(
-                "etcd leave --peer-address={}",
-                quote(peer_address)
-            )),
+            Distribution::K0s => {
+                self.k0s(&format!("etcd leave --peer-address={}", quote(peer_address)))
+            }
         }
     }
 }

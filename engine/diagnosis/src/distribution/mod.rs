@@ -57,26 +57,15 @@ pub(crate) fn without_etcd(host: &HostName, view: &View) -> Option<Finding> {
 
 /// None if the members don't belong to a distribution.
 pub fn recovery<'a>(view: &'a View, findings: &'a [Finding]) -> Option<Recovery<'a>> {
-    let servers: Vec<_> = view
-        .specs
-        .keys()
-        .filter(|host| server(host, view).is_some())
-        .collect();
+    let servers: Vec<_> = view.specs.keys().filter(|host| server(host, view).is_some()).collect();
     if servers.is_empty() {
-        let has_no_etcd = view
-            .specs
-            .keys()
-            .all(|host| without_etcd(host, view).is_some());
+        let has_no_etcd = view.specs.keys().all(|host| without_etcd(host, view).is_some());
         return has_no_etcd.then_some(Recovery::Nothing);
     }
     if view.has_named_backup() {
         return Some(Recovery::Rebuild(view.backup_copies().collect()));
     }
-    let situation = Situation {
-        view,
-        findings,
-        tried: &[],
-    };
+    let situation = Situation { view, findings, tried: &[] };
     let has_quorum = view.quorum().holds();
     // A member that runbook can't query may be serving, or may have been reset.
     if !has_quorum && servers.iter().any(|host| is_only_unqueried(host, view)) {
@@ -101,23 +90,16 @@ pub fn recovery<'a>(view: &'a View, findings: &'a [Finding]) -> Option<Recovery<
         .partition(|host| situation.needs(host, Need::NewData) || outsiders.contains(host));
     let mut stopped = situation.in_state(MemberState::Stopped);
     stopped.retain(|host| intact.contains(host));
-    let start = Stake {
-        hosts: stopped.iter().copied().cloned().collect(),
-        kept: Kept::Elected,
-    };
+    let start = Stake { hosts: stopped.iter().copied().cloned().collect(), kept: Kept::Elected };
     let can_have_quorum =
         has_quorum || intact.len() >= quorum(view.quorum().voters) && start.gaps(view).is_empty();
-    let serving = intact
-        .iter()
-        .find(|host| view.is_led(host) && listed_member(host, view).is_some());
+    let serving =
+        intact.iter().find(|host| view.is_led(host) && listed_member(host, view).is_some());
     Some(match serving {
         _ if view.is_empty_cluster() && situation.has(Cause::BehindBackup) => rebuild(view, &[]),
         _ if !can_have_quorum => rebuild(view, &intact),
         _ if !stopped.is_empty() => Recovery::Start(stopped),
-        Some(through) if !lost.is_empty() => Recovery::Rejoin {
-            hosts: lost,
-            through,
-        },
+        Some(through) if !lost.is_empty() => Recovery::Rejoin { hosts: lost, through },
         _ => Recovery::Nothing,
     })
 }
@@ -146,9 +128,7 @@ fn rebuild<'a>(view: &'a View, intact: &[&'a HostName]) -> Recovery<'a> {
         .filter(|copy| matches!(copy.source, Source::File(..)) && is_trusted(copy));
     let mut snapshots: Vec<_> = files.chain(view.backup_copies()).collect();
     snapshots.retain(|snapshot| {
-        members
-            .iter()
-            .all(|member| snapshot.replaces(member) && !member.replaces(snapshot))
+        members.iter().all(|member| snapshot.replaces(member) && !member.replaces(snapshot))
     });
     // A restore lowers the revision, so a snapshot from before one can have the highest.
     snapshots.sort_by_key(|copy| std::cmp::Reverse((view.written_s(copy), copy.database.revision)));
@@ -161,14 +141,9 @@ fn rebuild<'a>(view: &'a View, intact: &[&'a HostName]) -> Recovery<'a> {
 /// The data that a rebuild from `source` leaves behind, and the hosts that it has to do without.
 pub fn risks(source: &DataCopy<'_>, view: &View) -> Vec<String> {
     let members = view.specs.keys().filter_map(|host| view.usable_data(host));
-    let others = histories(
-        members
-            .chain(found::of_cluster(view))
-            .chain(view.backup_copies()),
-    );
-    let lacked = others
-        .iter()
-        .filter(|other| other.source != source.source && !source.replaces(other));
+    let others = histories(members.chain(found::of_cluster(view)).chain(view.backup_copies()));
+    let lacked =
+        others.iter().filter(|other| other.source != source.source && !source.replaces(other));
     let mut risks: Vec<_> = lacked
         .map(|other| {
             let way = if other.base.is_some() || other.directory().is_some() {
@@ -189,14 +164,10 @@ pub fn risks(source: &DataCopy<'_>, view: &View) -> Vec<String> {
             newer.map(|copy| format!("{} is newer, but isn't used: {}", copy.path, copy.why)),
         );
     }
-    let unreachable = view
-        .specs
-        .keys()
-        .filter(|host| view.facts(host).is_none())
-        .map(HostName::as_str);
-    let missing: Vec<_> = unreachable
-        .chain(view.unqueried_voters().map(|member| member.name.as_str()))
-        .collect();
+    let unreachable =
+        view.specs.keys().filter(|host| view.facts(host).is_none()).map(HostName::as_str);
+    let missing: Vec<_> =
+        unreachable.chain(view.unqueried_voters().map(|member| member.name.as_str())).collect();
     if !missing.is_empty() {
         risks.push(format!("bring {} back instead if you can (recommended): an unreachable server may have newer data. After these commands, only bring back one server at a time, and repair again after each: old servers that start together form a second cluster", missing.join(", ")));
     }

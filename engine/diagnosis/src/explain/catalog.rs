@@ -62,15 +62,11 @@ pub(super) struct Catalog {
 impl Catalog {
     #[expect(clippy::expect_used, reason = "the patterns are a few constants")]
     pub fn new() -> Self {
-        let faults = FAULTS.iter().map(|&(text, fault)| Message {
-            text,
-            meaning: Meaning::Fault(fault),
-        });
+        let faults =
+            FAULTS.iter().map(|&(text, fault)| Message { text, meaning: Meaning::Fault(fault) });
         let specific = ERRORS.iter().flat_map(|(_, errors)| *errors);
         let specific = specific.map(|error| (error, Meaning::Specific(error)));
-        let vague = VAGUE_ERRORS
-            .iter()
-            .map(|error| (error, Meaning::Vague(error)));
+        let vague = VAGUE_ERRORS.iter().map(|error| (error, Meaning::Vague(error)));
         let errors = specific.chain(vague).flat_map(|(error, meaning)| {
             let texts = error.messages.iter();
             texts.map(move |text| Message { text, meaning })
@@ -98,9 +94,7 @@ impl Catalog {
                 continue;
             };
             let is_about_client = message.meaning == Meaning::Fault(Fault::NoPermission)
-                && OF_CLIENTS
-                    .iter()
-                    .any(|text| ends_with(&line[..hit.end()], text));
+                && OF_CLIENTS.iter().any(|text| ends_with(&line[..hit.end()], text));
             let is_only_context = has_system_error(line)
                 && matches!(message.meaning, Meaning::Fault(fault) if fault.is_corruption());
             if !is_about_client && !is_only_context {

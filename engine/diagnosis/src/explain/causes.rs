@@ -44,11 +44,7 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
         "The member's data directory belongs to another cluster than its peers' data.",
         "`replace`",
     ),
-    (
-        Cause::RestoredAlone,
-        "Someone restored the member as a separate cluster.",
-        "`replace`",
-    ),
+    (Cause::RestoredAlone, "Someone restored the member as a separate cluster.", "`replace`"),
     (
         Cause::ManifestMoved,
         "The static pod manifest of an API server, controller manager or scheduler was moved away.",
@@ -64,11 +60,7 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
         "etcd is running, but wasn't started by its unit or static pod.",
         "end that process, then `start`",
     ),
-    (
-        Cause::NotSetUp,
-        "The host has etcd data, but no unit or configuration.",
-        "`replace`",
-    ),
+    (Cause::NotSetUp, "The host has etcd data, but no unit or configuration.", "`replace`"),
     (
         Cause::UniqueData,
         "The member has writes that the working cluster lacks.",
@@ -94,36 +86,20 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
         "The member was added but never started, or is still a learner although `etcd_learner` isn't set.",
         "`scale-down`; `replace` on pods",
     ),
-    (
-        Cause::NoVote,
-        "The member is listed as a voter, but has no vote.",
-        "`replace`",
-    ),
+    (Cause::NoVote, "The member is listed as a voter, but has no vote.", "`replace`"),
     (
         Cause::NotAMember,
         "The host is in the inventory, but not in the cluster. This includes a k3s server that uses SQLite.",
         "`scale-up`",
     ),
-    (
-        Cause::Corrupt,
-        "The CORRUPT alarm is active.",
-        "`recover-corrupt`, once all hashes agree",
-    ),
+    (Cause::Corrupt, "The CORRUPT alarm is active.", "`recover-corrupt`, once all hashes agree"),
     (
         Cause::Nospace,
         "The NOSPACE alarm is active: the database has reached its quota, and etcd rejects writes.",
         "`recover-nospace`, or `set-quota`",
     ),
-    (
-        Cause::NearQuota,
-        "The database is above 80% of its quota.",
-        "`maintain`, or `set-quota`",
-    ),
-    (
-        Cause::CertificateExpired,
-        "A member's certificate or the CA has expired.",
-        "`rotate-certs`",
-    ),
+    (Cause::NearQuota, "The database is above 80% of its quota.", "`maintain`, or `set-quota`"),
+    (Cause::CertificateExpired, "A member's certificate or the CA has expired.", "`rotate-certs`"),
     (
         Cause::BehindBackup,
         "A backup has data that the cluster has lost, or that has become corrupt.",
@@ -164,16 +140,8 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
         "A signal or a liveness probe keeps killing etcd.",
         "remove what kills etcd, then `start`",
     ),
-    (
-        Cause::LowMemory,
-        "The OOM killer keeps killing etcd.",
-        "give etcd more memory, then `start`",
-    ),
-    (
-        Cause::UnitFails,
-        "systemd fails before it can run etcd.",
-        "correct the unit, then `start`",
-    ),
+    (Cause::LowMemory, "The OOM killer keeps killing etcd.", "give etcd more memory, then `start`"),
+    (Cause::UnitFails, "systemd fails before it can run etcd.", "correct the unit, then `start`"),
     (
         Cause::PodFails,
         "The kubelet fails before it can run etcd.",
@@ -296,19 +264,10 @@ pub const WARNINGS: &[(Cause, &str)] = &[
         Cause::SlowDisk,
         "While `status` was running, an fsync took over 0.5 s, or a commit took over 0.25 s.",
     ),
-    (
-        Cause::UnstableLeader,
-        "The leader changed more than three times within 10 minutes.",
-    ),
-    (
-        Cause::FewFiles,
-        "etcd uses over 80% of its file descriptors.",
-    ),
+    (Cause::UnstableLeader, "The leader changed more than three times within 10 minutes."),
+    (Cause::FewFiles, "etcd uses over 80% of its file descriptors."),
     (Cause::LowMemory, "etcd uses over 80% of its host's memory."),
-    (
-        Cause::ManyLeases,
-        "The member has over 100,000 more leases than when it started.",
-    ),
+    (Cause::ManyLeases, "The member has over 100,000 more leases than when it started."),
     (
         Cause::Restarted,
         "etcd failed within the last 10 minutes, and systemd or the kubelet restarted it. Or someone started a container that a run had stopped.",
@@ -317,22 +276,13 @@ pub const WARNINGS: &[(Cause, &str)] = &[
         Cause::ClientPortClosed,
         "Neither the control node nor the other members' hosts can connect to the member's client port. `runbook` reaches it through SSH, but your clients may be blocked.",
     ),
-    (
-        Cause::NotRestartable,
-        "The member is serving, but may not survive a restart.",
-    ),
+    (Cause::NotRestartable, "The member is serving, but may not survive a restart."),
     (
         Cause::WrongMemberList,
         "The member is serving, but the other members contradict its member list.",
     ),
-    (
-        Cause::DataNotPersistent,
-        "The member's data would be lost with its container.",
-    ),
-    (
-        Cause::PeerRefused,
-        "A connection between two members is broken, but etcd works around it.",
-    ),
+    (Cause::DataNotPersistent, "The member's data would be lost with its container."),
+    (Cause::PeerRefused, "A connection between two members is broken, but etcd works around it."),
     (
         Cause::SplitBrain,
         "A single peer of another cluster keeps calling a healthy cluster of three or more members.",

@@ -30,11 +30,7 @@ pub const VAGUE_ERRORS: &[KnownError] = &[
         advice: "`runbook status` shows why the member is down.",
     },
     KnownError {
-        messages: &[
-            "rejected connection",
-            "transport is closing",
-            "error reading server preface",
-        ],
+        messages: &["rejected connection", "transport is closing", "error reading server preface"],
         meaning: "The connection ended before the first request. Usually TLS has failed, or a TCP health check has probed the port.",
         advice: "`runbook status` checks the certificates.",
     },
@@ -73,10 +69,7 @@ const MEMBERS: &[KnownError] = &[
         advice: "`runbook status` shows where. Remove one of the two.",
     },
     KnownError {
-        messages: &[
-            "failed to publish local member to cluster through raft",
-            "publish error",
-        ],
+        messages: &["failed to publish local member to cluster through raft", "publish error"],
         meaning: "The member has started, but the cluster has no quorum.",
         advice: "`runbook repair` starts the other members, or rebuilds the cluster.",
     },
@@ -116,10 +109,7 @@ const MEMBERS: &[KnownError] = &[
         advice: "`runbook status --deep` looks for the cause. `runbook exec preflight.etcdrb` measures the disks and the network.",
     },
     KnownError {
-        messages: &[
-            "prober found high clock drift",
-            "the clock difference against peer",
-        ],
+        messages: &["prober found high clock drift", "the clock difference against peer"],
         meaning: "The members' clocks differ by more than a second.",
         advice: "`runbook status` shows which clock is wrong. Enable NTP there.",
     },
@@ -179,10 +169,7 @@ const CLIENTS: &[KnownError] = &[
         advice: "Let the client list its keys again. `runbook keys` reads old revisions from backups.",
     },
     KnownError {
-        messages: &[
-            "required revision is a future revision",
-            "Too large resource version",
-        ],
+        messages: &["required revision is a future revision", "Too large resource version"],
         meaning: "The client has seen a later revision than the member has, as after a restore without a revision bump.",
         advice: "Restart the client. If nobody has restored the cluster, run `runbook status`.",
     },
@@ -273,18 +260,12 @@ const SNAPSHOTS: &[KnownError] = &[
 
 const TLS: &[KnownError] = &[
     KnownError {
-        messages: &[
-            "certificate has expired or is not yet valid",
-            "expired certificate",
-        ],
+        messages: &["certificate has expired or is not yet valid", "expired certificate"],
         meaning: "A certificate has expired, or a clock is wrong.",
         advice: "`runbook status` shows which. `runbook exec rotate-certs.etcdrb` renews the members' certificates.",
     },
     KnownError {
-        messages: &[
-            "certificate signed by unknown authority",
-            "unknown certificate authority",
-        ],
+        messages: &["certificate signed by unknown authority", "unknown certificate authority"],
         meaning: "One side doesn't trust the CA that signed the other side's certificate.",
         advice: "Give the client etcd's CA, which differs from Kubernetes' own. `runbook status` compares the members' CAs.",
     },
@@ -339,10 +320,7 @@ const DISTRIBUTIONS: &[KnownError] = &[
         advice: "`runbook repair` prints the reset command for this host.",
     },
     KnownError {
-        messages: &[
-            "duplicate node name found",
-            "not a member of the etcd cluster",
-        ],
+        messages: &["duplicate node name found", "not a member of the etcd cluster"],
         meaning: "The member list has this server's old member, or another address for it.",
         advice: "`runbook status` compares the member list with the servers.",
     },

@@ -126,11 +126,7 @@ pub struct LogReader {
 
 impl Default for LogReader {
     fn default() -> Self {
-        Self {
-            catalog: Catalog::new(),
-            number: 0,
-            summary: LogSummary::default(),
-        }
+        Self { catalog: Catalog::new(), number: 0, summary: LogSummary::default() }
     }
 }
 
@@ -180,12 +176,7 @@ impl LogReader {
         self.summary.errors.sort_by_key(|error| {
             let is_fatal = error.severity == Severity::Fatal;
             let is_routine = error.severity == Severity::Routine;
-            (
-                !is_fatal,
-                is_routine,
-                error.meaning.rank(),
-                error.first_line,
-            )
+            (!is_fatal, is_routine, error.meaning.rank(), error.first_line)
         });
         self.summary
     }
@@ -244,9 +235,7 @@ mod tests {
 
     fn headings(log: &str) -> Vec<(String, u64)> {
         let errors = read(log).errors.into_iter();
-        errors
-            .map(|error| (error.messages.join(", "), error.lines))
-            .collect()
+        errors.map(|error| (error.messages.join(", "), error.lines)).collect()
     }
 
     #[test]
@@ -267,10 +256,7 @@ mod tests {
             ("connection refused", 1),
             ("is starting a new election", 1),
         ];
-        assert_eq!(
-            headings(log),
-            expected.map(|(text, lines)| (text.to_owned(), lines))
-        );
+        assert_eq!(headings(log), expected.map(|(text, lines)| (text.to_owned(), lines)));
     }
 
     #[test]
@@ -312,12 +298,8 @@ space exceeded
 05:00:05 a etcd[9]: panic: no moon 34"#,
         );
         assert!(summary.errors.is_empty());
-        let counts = [
-            summary.lines,
-            summary.unknown,
-            summary.unknown_complaints,
-            summary.unknown_fatal,
-        ];
+        let counts =
+            [summary.lines, summary.unknown, summary.unknown_complaints, summary.unknown_fatal];
         assert_eq!(counts, [5, 5, 1, 2]);
         assert_eq!(summary.fatal_messages, [(5, "no moon 12".to_owned())]);
     }

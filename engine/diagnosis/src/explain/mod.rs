@@ -20,12 +20,8 @@ pub fn finding(name: &str) -> Vec<Explanation> {
     let findings =
         findings.map(|(cause, ..)| (format!("{name} (a finding of `status`)"), describe(*cause)));
     let warnings = WARNINGS.iter().filter(|(cause, _)| cause.name() == name);
-    let warnings = warnings.map(|(_, meaning)| {
-        (
-            format!("{name} (a warning of `status`)"),
-            (*meaning).to_owned(),
-        )
-    });
+    let warnings = warnings
+        .map(|(_, meaning)| (format!("{name} (a warning of `status`)"), (*meaning).to_owned()));
     findings.chain(warnings).collect()
 }
 
@@ -79,28 +75,19 @@ mod tests {
                 r#"{"level":"fatal","msg":"failed to open WAL","error":"open x: permission denied"}"#,
                 "permission denied",
             ),
-            (
-                "Error: etcdserver: permission denied",
-                "etcdserver: permission denied",
-            ),
+            ("Error: etcdserver: permission denied", "etcdserver: permission denied"),
             (
                 "context deadline exceeded: x509: certificate signed by\n unknown authority",
                 "certificate signed by unknown authority",
             ),
-            (
-                "Error: context deadline exceeded",
-                "context deadline exceeded",
-            ),
+            ("Error: context deadline exceeded", "context deadline exceeded"),
             (
                 "auth: permission denied write 0.wal: no space left on device",
                 "no space left on device",
             ),
             ("space exceeded", "database space exceeded"),
         ] {
-            let found: Vec<_> = log_line(line)
-                .into_iter()
-                .map(|(message, _)| message)
-                .collect();
+            let found: Vec<_> = log_line(line).into_iter().map(|(message, _)| message).collect();
             assert_eq!(found, [expected]);
         }
         assert_eq!(log_line("the moon is full"), []);

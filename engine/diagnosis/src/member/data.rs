@@ -19,11 +19,7 @@ impl Member<'_> {
         let Some(log) = &stored.log else {
             // A start without data leaves an empty database behind.
             let has_keys = matches!(&stored.database, Some(Ok(database)) if database.revision > 1);
-            let cause = if has_keys {
-                Cause::DamagedLog
-            } else {
-                Cause::NoData
-            };
+            let cause = if has_keys { Cause::DamagedLog } else { Cause::NoData };
             return Some(cannot_start(cause).shown_by(["it has no WAL".to_owned()]));
         };
         let (cause, evidence) = match (&stored.database, &log.damage) {
@@ -37,10 +33,7 @@ impl Member<'_> {
 
     /// The same fault as a [`mismatch`], in a member that has a leader.
     pub(super) fn skips_writes(&self) -> Option<Finding> {
-        let Indexes {
-            database,
-            committed,
-        } = skipped_writes(self.view, &self.spec.host)?;
+        let Indexes { database, committed } = skipped_writes(self.view, &self.spec.host)?;
         let summary = "it serves reads, but writes time out: its WAL has lost its end";
         let evidence = format!(
             "its database is at entry {database}, but Raft is only at entry {committed}; etcd skips every write in between"

@@ -117,10 +117,7 @@ impl Member<'_> {
             return None;
         }
         let finding = Finding::new(Cause::NoAnswer, format!("no etcd runs here, and {why}"));
-        Some(Finding {
-            task: why.task(),
-            ..finding.shown_by(self.data_left(Cause::NoAnswer))
-        })
+        Some(Finding { task: why.task(), ..finding.shown_by(self.data_left(Cause::NoAnswer)) })
     }
 
     /// What a test of its start shows, whatever etcd has printed.
@@ -129,10 +126,7 @@ impl Member<'_> {
         let defect = defects
             .find(|defect| *defect.host == self.spec.host && defect.subject.peer().is_none())?;
         let (cause, task) = if *defect.subject == Subject::StartFiles {
-            (
-                Cause::NoPermission,
-                "put that file in place, and let etcd's user read it",
-            )
+            (Cause::NoPermission, "put that file in place, and let etcd's user read it")
         } else {
             (Cause::BadSetting, "correct that file or setting")
         };
@@ -172,10 +166,7 @@ impl Member<'_> {
     /// What keeps it from starting now, whatever its log says.
     fn obstacle(&self, facts: &HostFacts) -> Option<Finding> {
         if let Some(file) = &facts.log.foreign_file {
-            let summary = format!(
-                "down: its data doesn't belong to the user {}",
-                self.spec.user
-            );
+            let summary = format!("down: its data doesn't belong to the user {}", self.spec.user);
             return Some(Finding::new(Cause::WrongOwner, summary).shown_by([file.clone()]));
         }
         if let Some(finding) = self.taken_port(facts) {
@@ -202,10 +193,9 @@ impl Member<'_> {
                 .highlight(self.supervisors(facts).last_exit())
                 .highlight(crate::container::state(facts));
             return match self.supervisors(facts).idle_kubelet() {
-                Some(idle) => Finding {
-                    task: idle.task,
-                    ..stopped.clearly_shown_by([idle.summary])
-                },
+                Some(idle) => {
+                    Finding { task: idle.task, ..stopped.clearly_shown_by([idle.summary]) }
+                }
                 None => stopped,
             };
         }

@@ -34,10 +34,8 @@ impl Member<'_> {
         let (port, other) = listeners
             .find(|(_, found)| !found.command.is_empty() && !found.command.contains("etcd"))?;
         let summary = format!("can't start: another program has its port {port}");
-        let task = format!(
-            "stop `{}` (process {}), or move it to another port",
-            other.command, other.pid
-        );
+        let task =
+            format!("stop `{}` (process {}), or move it to another port", other.command, other.pid);
         Some(Finding::new(Cause::PortTaken, summary).with_task(task))
     }
 
@@ -45,22 +43,11 @@ impl Member<'_> {
         if facts.log.lacks_inodes {
             return Some(Finding::new(Cause::DiskFull, "its disk has no inodes left").with_task("delete small files on that disk, but nothing in the data directory; `du --inodes` finds them"));
         }
-        let mut disks = self
-            .spec
-            .data_dirs()
-            .into_iter()
-            .filter_map(|dir| facts.disks.get(&dir));
+        let mut disks = self.spec.data_dirs().into_iter().filter_map(|dir| facts.disks.get(&dir));
         let disk = disks.find(|disk| disk.available < LEAST_FREE_BYTES)?;
-        let state = if disk.available < LEAST_FREE_BYTES / 8 {
-            "full"
-        } else {
-            "almost full"
-        };
-        let summary = format!(
-            "its disk is {state}: {} are free on {}",
-            bytes(disk.available),
-            disk.mount
-        );
+        let state = if disk.available < LEAST_FREE_BYTES / 8 { "full" } else { "almost full" };
+        let summary =
+            format!("its disk is {state}: {} are free on {}", bytes(disk.available), disk.mount);
         // The member needs room to catch up, and must then still be above the limit.
         let task = format!(
             "free at least {} on {}, or enlarge it; don't delete anything in the data directory",
@@ -87,10 +74,8 @@ pub(super) fn clock(facts: &HostFacts) -> Option<Finding> {
     let offset = facts.clock_offset_ms;
     let way = if offset > 0 { "ahead of" } else { "behind" };
     (offset.abs() > CLOCK_LIMIT_MS).then(|| {
-        let summary = format!(
-            "its clock is {} {way} the control node's",
-            duration(offset.unsigned_abs())
-        );
+        let summary =
+            format!("its clock is {} {way} the control node's", duration(offset.unsigned_abs()));
         Finding::new(Cause::ClockSkew, summary)
             .with_task("set the clock that is wrong, and keep it right with NTP")
     })

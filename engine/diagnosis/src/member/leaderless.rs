@@ -40,14 +40,8 @@ impl Member<'_> {
                 .shown_by(self.other_peer_url())
                 .with_task("if this lasts, check that the members can reach each other's peer ports, and accept each other's certificates");
         }
-        let summary = match view
-            .usable_data(host)
-            .filter(|_| view.log_damage(host).is_none())
-        {
-            Some(data) => format!(
-                "intact, at {}; it waits for the other members",
-                data.position()
-            ),
+        let summary = match view.usable_data(host).filter(|_| view.log_damage(host).is_none()) {
+            Some(data) => format!("intact, at {}; it waits for the other members", data.position()),
             None => "it waits for the other members".to_owned(),
         };
         Finding::new(Cause::WaitsForQuorum, summary)

@@ -31,13 +31,8 @@ impl Member<'_> {
     /// Whether it isn't a voter of the cluster at all.
     pub(super) fn membership(&self, probe: &MemberProbe) -> Option<Finding> {
         let (host, cluster) = (&self.spec.host, &self.view.cluster);
-        let main = cluster
-            .main_cluster_id()
-            .filter(|_| !is_scattered(self.view))?;
-        let on_disk = self
-            .view
-            .stored_data(host)
-            .and_then(|data| data.log.as_ref());
+        let main = cluster.main_cluster_id().filter(|_| !is_scattered(self.view))?;
+        let on_disk = self.view.stored_data(host).and_then(|data| data.log.as_ref());
         let own = cluster.status(host).map(|status| status.cluster_id);
         let own = own.or(on_disk.map(|log| log.cluster_id));
         if let Some(own) = own.filter(|own| ![0, main].contains(own)) {

@@ -34,11 +34,8 @@ pub(crate) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
         Platform::Pod => return crate::pod::findings(spec, view, member.state(), member.damage()),
         Platform::Host | Platform::Container => {}
     }
-    let mut all: Vec<_> = member
-        .state()
-        .map(|found| member.with_installation(found))
-        .into_iter()
-        .collect();
+    let mut all: Vec<_> =
+        member.state().map(|found| member.with_installation(found)).into_iter().collect();
     if let Some(facts) = view.facts(&spec.host) {
         let others = [
             member.supervisors(facts).kubelet(view),
@@ -46,11 +43,7 @@ pub(crate) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
             member.full_disk(facts),
             member.taken_port(facts).filter(|_| {
                 !facts.platform().is_isolated()
-                    && view
-                        .cluster
-                        .members
-                        .get(&spec.host)
-                        .is_some_and(MemberProbe::is_down)
+                    && view.cluster.members.get(&spec.host).is_some_and(MemberProbe::is_down)
             }),
             member.slow_disk(facts),
             clock(facts),
@@ -68,9 +61,7 @@ pub(crate) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
     {
         add_clues(only, spec, view);
     }
-    let hazards = view
-        .installation_on_host(&spec.host)
-        .map(|found| found.hazards());
+    let hazards = view.installation_on_host(&spec.host).map(|found| found.hazards());
     for hazard in hazards.unwrap_or_default() {
         all.push(
             Finding::new(Cause::DangerousSetting, hazard.what)
@@ -121,25 +112,15 @@ pub(crate) fn wrong_list(spec: &MemberSpec, view: &View) -> Option<Finding> {
         return None;
     }
     let entries = status.members.iter().flatten().map(|member| {
-        let role = if member.is_learner {
-            "learner"
-        } else {
-            "voter"
-        };
+        let role = if member.is_learner { "learner" } else { "voter" };
         format!("{} as a {role}", member_text(member, None))
     });
     let entries: Vec<_> = entries.collect();
-    let finding = Finding::new(
-        Cause::WrongMemberList,
-        "the other members contradict its member list",
-    );
-    Some(
-        finding
-            .shown_by([format!("it lists {}", entries.join(", "))])
-            .with_task(
-                "if this lasts, replace this member, with the same version of etcd as the others",
-            ),
-    )
+    let finding =
+        Finding::new(Cause::WrongMemberList, "the other members contradict its member list");
+    Some(finding.shown_by([format!("it lists {}", entries.join(", "))]).with_task(
+        "if this lasts, replace this member, with the same version of etcd as the others",
+    ))
 }
 
 struct Member<'a> {
@@ -149,10 +130,7 @@ struct Member<'a> {
 
 impl<'a> Member<'a> {
     const fn supervisors(&self, facts: &'a HostFacts) -> Supervisors<'a> {
-        Supervisors {
-            spec: self.spec,
-            facts,
-        }
+        Supervisors { spec: self.spec, facts }
     }
 
     /// Adds what has become of the member's manifest or unit.
@@ -166,14 +144,10 @@ impl<'a> Member<'a> {
         if finding.task.is_none() && without_etcd.contains(&host) && !may_miss_cluster {
             finding.task = setup_task(view, host);
         }
-        let trace = view
-            .installation_on_host(host)
-            .and_then(|found| found.trace());
-        finding
-            .clearly_shown_by(by_hand::own_manifests(host, view))
-            .clearly_shown_by(
-                trace.map(|path| format!("{path} is left from an installation of etcd")),
-            )
+        let trace = view.installation_on_host(host).and_then(|found| found.trace());
+        finding.clearly_shown_by(by_hand::own_manifests(host, view)).clearly_shown_by(
+            trace.map(|path| format!("{path} is left from an installation of etcd")),
+        )
     }
 
     /// Whether a finding with this cause leaves a person searching.
@@ -195,16 +169,8 @@ impl<'a> Member<'a> {
                 })
             ),
             NoLeader => self.view.refused_certificates.is_empty(),
-            cause => [
-                BadSetting,
-                CannotServe,
-                Crashes,
-                DiskFault,
-                Killed,
-                PodFails,
-                UnitFails,
-            ]
-            .contains(&cause),
+            cause => [BadSetting, CannotServe, Crashes, DiskFault, Killed, PodFails, UnitFails]
+                .contains(&cause),
         }
     }
 

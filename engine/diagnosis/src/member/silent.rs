@@ -41,14 +41,8 @@ impl Member<'_> {
 
     /// It may well be running.
     pub(super) fn silent(&self, cause: SilentCause, detail: &str) -> Finding {
-        let error = self
-            .view
-            .hosts
-            .get(&self.spec.host)
-            .and_then(|answer| answer.as_ref().err());
-        let summary = [Some(detail.to_owned()), self.service()]
-            .into_iter()
-            .flatten();
+        let error = self.view.hosts.get(&self.spec.host).and_then(|answer| answer.as_ref().err());
+        let summary = [Some(detail.to_owned()), self.service()].into_iter().flatten();
         let summary = summary.collect::<Vec<_>>().join("; ");
         let is_unreachable = error.is_some_and(HostError::is_unreachable);
         if cause == SilentCause::HostUnreachable && self.view.facts(&self.spec.host).is_some() {
@@ -92,11 +86,7 @@ impl Member<'_> {
         };
         let opened =
             ["server.crt", "server.key"].map(|name| format!("open {}", self.spec.pki_file(name)));
-        let complaints = || {
-            BAD_KEY_PAIR
-                .into_iter()
-                .chain(opened.iter().map(String::as_str))
-        };
+        let complaints = || BAD_KEY_PAIR.into_iter().chain(opened.iter().map(String::as_str));
         facts
             .log
             .lines

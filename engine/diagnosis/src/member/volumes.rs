@@ -17,9 +17,7 @@ impl Member<'_> {
         let service = facts.services.get(&self.spec.unit)?;
         let DataOutsideVolumes { data_dir, volumes } = service.data_outside_volumes.as_ref()?;
         let manifest = service.runtime().manifest_path();
-        let volume = volumes
-            .iter()
-            .find(|volume| has_unused_data(&volume.on_host, facts));
+        let volume = volumes.iter().find(|volume| has_unused_data(&volume.on_host, facts));
         let on_host = match volume {
             Some(volume) => &volume.on_host,
             // kubeadm uses the same path on both sides, so the volume may have been deleted.
@@ -55,9 +53,8 @@ impl Member<'_> {
         }
         // Only a member that is down, or shows that it is empty, has nothing to lose.
         let probe = self.view.cluster.members.get(&self.spec.host);
-        let is_empty = status.map_or(probe.is_some_and(|probe| probe.is_down()), |_| {
-            !has_new_writes
-        });
+        let is_empty =
+            status.map_or(probe.is_some_and(|probe| probe.is_down()), |_| !has_new_writes);
         let command = match (manifest, volume) {
             (Some(manifest), Some(volume)) if is_empty => correction(&manifest, data_dir, volume),
             _ => None,
@@ -98,11 +95,7 @@ impl Member<'_> {
         let task = format!(
             "in {manifest}, set the volume's `hostPath` to {in_pod}; the keys written since stay behind in {data_dir}. If the cluster was meant to start empty, move {in_pod} off the host instead"
         );
-        Some(
-            Finding::new(Cause::NotMounted, summary)
-                .shown_by(evidence)
-                .with_task(task),
-        )
+        Some(Finding::new(Cause::NotMounted, summary).shown_by(evidence).with_task(task))
     }
 }
 
@@ -125,10 +118,7 @@ fn correction(manifest: &str, data_dir: &str, volume: &Volume) -> Option<String>
     };
     let right = &volume.on_host;
     (is_plain_path(wrong) && is_plain_path(right)).then(|| {
-        format!(
-            r#"sed -i -E "s#({key}\W?){wrong}(\W?)\$#\1{right}\2#" {}"#,
-            quote(manifest)
-        )
+        format!(r#"sed -i -E "s#({key}\W?){wrong}(\W?)\$#\1{right}\2#" {}"#, quote(manifest))
     })
 }
 
@@ -145,19 +135,14 @@ mod tests {
         };
         let right = "/var/lib/etcd";
         for (data_dir, mounted_at) in [(right, "/var/lib/etc"), ("/var/lib/etc", right)] {
-            let volume = Volume {
-                on_host: right.to_owned(),
-                mounted_at: mounted_at.to_owned(),
-            };
+            let volume = Volume { on_host: right.to_owned(), mounted_at: mounted_at.to_owned() };
             let filter = correction("-", data_dir, &volume).unwrap();
             let script = format!(
                 "printf %s {} | {}",
                 quote(&manifest(data_dir, mounted_at)),
                 filter.replace(" -i", "")
             );
-            let output = std::process::Command::new("sh")
-                .args(["-c", &script])
-                .output();
+            let output = std::process::Command::new("sh").args(["-c", &script]).output();
             let corrected = String::from_utf8(output.unwrap().stdout).unwrap();
             assert_eq!(corrected, manifest(right, right));
         }

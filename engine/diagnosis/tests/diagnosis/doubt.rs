@@ -33,10 +33,7 @@ fn only_a_recent_error_names_a_cause() {
 
 #[test]
 fn an_address_that_is_back_only_needs_a_start() {
-    let mut view = failed(
-        "listen tcp 10.0.0.3:2380: bind: cannot assign requested address",
-        5,
-    );
+    let mut view = failed("listen tcp 10.0.0.3:2380: bind: cannot assign requested address", 5);
     facts(&mut view, 3).addresses = vec![[10, 0, 0, 9].into()];
     assert_eq!(causes(&view), [Cause::AddressChanged]);
 
@@ -58,17 +55,11 @@ fn a_unit_with_another_name_may_be_the_member() {
     let host_facts = facts(&mut view, 1);
     host_facts.has_systemd = true;
     host_facts.services.get_mut("etcd").unwrap().exists = false;
-    host_facts.log.other_units = vec![OtherUnit {
-        name: "snap.etcd.etcd".to_owned(),
-        state: "failed".to_owned(),
-    }];
+    host_facts.log.other_units =
+        vec![OtherUnit { name: "snap.etcd.etcd".to_owned(), state: "failed".to_owned() }];
 
     assert_eq!(causes(&view), [Cause::NoAnswer]);
-    assert!(
-        diagnose(&view)[0]
-            .summary
-            .contains("snap.etcd.etcd.service")
-    );
+    assert!(diagnose(&view)[0].summary.contains("snap.etcd.etcd.service"));
     assert!(candidates(&view).is_empty());
 }
 
@@ -122,9 +113,6 @@ fn data_without_a_unit_is_no_reason_to_set_a_host_up() {
         facts(&mut view, n).services.get_mut("etcd").unwrap().exists = false;
     }
     let findings = diagnose(&view);
-    assert!(
-        findings[0].summary.contains("can't tell what starts it"),
-        "{findings:?}"
-    );
+    assert!(findings[0].summary.contains("can't tell what starts it"), "{findings:?}");
     assert_eq!(candidates(&view), [""; 0]);
 }

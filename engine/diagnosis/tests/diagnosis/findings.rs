@@ -18,20 +18,13 @@ pub fn candidates(view: &View) -> Vec<String> {
     let found = remedies(view, &diagnose(view), &[]).candidates.into_iter();
     found
         .map(|remedy| {
-            [
-                vec![remedy.job.runbook().to_owned()],
-                remedy.job.arguments(),
-            ]
-            .concat()
-            .join(" ")
+            [vec![remedy.job.runbook().to_owned()], remedy.job.arguments()].concat().join(" ")
         })
         .collect()
 }
 
 fn task(view: &View) -> String {
-    remedies(view, &diagnose(view), &[])
-        .task
-        .unwrap_or_default()
+    remedies(view, &diagnose(view), &[]).task.unwrap_or_default()
 }
 
 pub fn causes(view: &View) -> Vec<Cause> {
@@ -51,37 +44,19 @@ fn damage_log(view: &mut View, n: usize, revision: i64) {
         ..StoredLog::default()
     };
     let (database, log) = (Some(Ok(database)), Some(log));
-    view.stored.insert(
-        host(n),
-        Ok(StoredData {
-            database,
-            log,
-            ..StoredData::default()
-        }),
-    );
+    view.stored.insert(host(n), Ok(StoredData { database, log, ..StoredData::default() }));
 }
 
 pub fn backup_at(revision: i64) -> KnownBackup {
-    KnownBackup {
-        id: "b".to_owned(),
-        revision,
-        is_latest: true,
-        ..KnownBackup::default()
-    }
+    KnownBackup { id: "b".to_owned(), revision, is_latest: true, ..KnownBackup::default() }
 }
 
 #[test]
 fn the_last_good_backup_is_reported_until_a_restore() {
     let mut view = healthy_cluster(3);
-    let latest = KnownBackup {
-        cluster_id: view.cluster.main_cluster_id().unwrap(),
-        ..backup_at(0)
-    };
-    let last_good = KnownBackup {
-        is_last_good: true,
-        is_latest: false,
-        ..latest.clone()
-    };
+    let latest =
+        KnownBackup { cluster_id: view.cluster.main_cluster_id().unwrap(), ..backup_at(0) };
+    let last_good = KnownBackup { is_last_good: true, is_latest: false, ..latest.clone() };
     view.backups = vec![latest];
     assert_eq!(causes(&view), []);
     view.backups.push(last_good);
@@ -127,20 +102,14 @@ fn an_unknown_complaint_is_quoted_and_not_explained() {
 fn a_log_that_cannot_be_read_is_named() {
     let finding = &diagnose(&three(|view| stop(view, 2)))[0];
     assert_eq!(finding.cause, Cause::Stopped);
-    assert_eq!(
-        finding.evidence[0],
-        "the journal has nothing from etcd, or can't be read"
-    );
+    assert_eq!(finding.evidence[0], "the journal has nothing from etcd, or can't be read");
 }
 
 #[test]
 fn a_complaint_from_before_a_good_start_is_over() {
     let view = three(|view| {
         stop(view, 2);
-        let lines = [
-            "panic: walpb: crc mismatch",
-            "ready to serve client requests",
-        ];
+        let lines = ["panic: walpb: crc mismatch", "ready to serve client requests"];
         facts(view, 2).log.notable = lines.map(str::to_owned).into();
     });
     assert_eq!(candidates(&view), ["start.etcdrb only=etcd2"]);
@@ -156,10 +125,7 @@ fn a_silent_host_is_left_to_a_person() {
 #[test]
 fn the_minority_is_replaced_even_if_it_leads() {
     let mut view = three(|view| set_hash(view, 1, 8));
-    let alarm = Alarm {
-        member_id: 2,
-        kind: "CORRUPT".to_owned(),
-    };
+    let alarm = Alarm { member_id: 2, kind: "CORRUPT".to_owned() };
     status(&mut view, 1).alarms.push(alarm);
     assert_eq!(candidates(&view), ["replace.etcdrb member=etcd1"]);
 }
@@ -184,15 +150,9 @@ fn the_newest_of_disks_and_backup_is_chosen() {
     view.backups = vec![backup_at(30)];
     assert!(candidates(&view).is_empty(), "revisions prove nothing");
     compare_keys(&mut view);
-    assert_eq!(
-        candidates(&view),
-        ["recover-majority.etcdrb survivor=etcd2"]
-    );
+    assert_eq!(candidates(&view), ["recover-majority.etcdrb survivor=etcd2"]);
     view.backups = vec![backup_at(31)];
-    view.backups[0].database = Some(StoredDatabase {
-        revision: 31,
-        ..StoredDatabase::default()
-    });
+    view.backups[0].database = Some(StoredDatabase { revision: 31, ..StoredDatabase::default() });
     compare_keys(&mut view);
     assert_eq!(candidates(&view), ["restore.etcdrb"]);
 }
@@ -204,24 +164,16 @@ fn a_disk_that_cannot_be_read_may_have_the_newest_data() {
         stop(view, 2);
         wipe(view, 3);
     });
-    view.stored
-        .insert(host(2), Err("input/output error".to_owned()));
+    view.stored.insert(host(2), Err("input/output error".to_owned()));
     assert!(candidates(&view).is_empty());
-    assert_eq!(
-        task(&view),
-        "make the data of etcd2 readable: it may be the newest"
-    );
+    assert_eq!(task(&view), "make the data of etcd2 readable: it may be the newest");
 }
 
 #[test]
 fn without_data_and_backup_nothing_is_advised() {
     let view = three(|view| (1..=3).for_each(|n| wipe(view, n)));
     assert!(candidates(&view).is_empty());
-    assert!(
-        task(&view).contains("no backup was found"),
-        "{}",
-        task(&view)
-    );
+    assert!(task(&view).contains("no backup was found"), "{}", task(&view));
 }
 
 #[test]
@@ -256,14 +208,8 @@ fn a_person_decides_between_disks_that_contradict_each_other() {
         let findings = diagnose(&view);
         assert_eq!(causes(&view).contains(&Cause::DataDiffers), differs);
         let found = remedies(&view, &findings, &[]);
-        assert_eq!(
-            (found.task.is_some(), found.candidates.is_empty()),
-            (differs, differs)
-        );
-        let guard = Guard::FurthestAhead {
-            members: all(3),
-            chosen: vec![host(1)],
-        };
+        assert_eq!((found.task.is_some(), found.candidates.is_empty()), (differs, differs));
+        let guard = Guard::FurthestAhead { members: all(3), chosen: vec![host(1)] };
         let text = verdict(&guard, &view).1;
         assert_eq!(text.contains("have the hash"), differs);
         assert_eq!(text.contains("couldn't be compared"), compact_revision != 0);
@@ -306,19 +252,12 @@ fn sampled(first: (RaftRead, f64), second: (RaftRead, f64)) -> View {
     let sample = |(read, slow), count| Sample {
         read,
         metrics: Ok(Metrics {
-            syncs: Some(Durations {
-                count,
-                total_s: slow,
-                slow,
-            }),
+            syncs: Some(Durations { count, total_s: slow, slow }),
             ..Metrics::default()
         }),
     };
-    let vitals = Vitals {
-        first_at_ms: 0,
-        first: sample(first, 100.0),
-        second: Some(sample(second, 103.0)),
-    };
+    let vitals =
+        Vitals { first_at_ms: 0, first: sample(first, 100.0), second: Some(sample(second, 103.0)) };
     three(|view| view.vitals = (1..=3).map(|n| (host(n), vitals.clone())).collect())
 }
 
@@ -331,10 +270,7 @@ fn only_trouble_that_lasts_is_reported() {
     assert_eq!((diagnose(&over), warnings(&over, &[])), (vec![], vec![]));
     let slow = sampled((FAST, 50.0), (FAST, 53.0));
     assert_eq!(warnings(&slow, &[])[0].cause, Cause::SlowDisk);
-    assert_eq!(
-        (causes(&slow), slow.has_working_quorum()),
-        (vec![], Some(true))
-    );
+    assert_eq!((causes(&slow), slow.has_working_quorum()), (vec![], Some(true)));
 }
 
 #[test]
@@ -342,10 +278,7 @@ fn slow_writes_that_the_samples_miss_are_counted() {
     let lines =
         |before, now| runbook_diagnosis::earlier_slow_writes(&sampled((FAST, before), (FAST, now)));
     let missed = lines(50.0, 50.0);
-    assert!(
-        missed[0].contains("50 of 103 syncs of the WAL took over 0.5 s"),
-        "{missed:?}"
-    );
+    assert!(missed[0].contains("50 of 103 syncs of the WAL took over 0.5 s"), "{missed:?}");
     assert!(lines(50.0, 53.0).is_empty());
     assert!(lines(1.0, 1.0).is_empty());
 }

@@ -38,14 +38,8 @@ fn add_found(view: &mut View, path: &str, kind: FoundKind, owner: &str, age_s: i
 }
 
 fn own_database(keys: &str) -> StoredDatabase {
-    let member = Member {
-        peer_urls: vec![spec(1).peer_url()],
-        ..Member::default()
-    };
-    StoredDatabase {
-        members: vec![member],
-        ..database(keys)
-    }
+    let member = Member { peer_urls: vec![spec(1).peer_url()], ..Member::default() };
+    StoredDatabase { members: vec![member], ..database(keys) }
 }
 
 fn add_snapshot(view: &mut View, path: &str, owner: &str, age_s: i64, keys: &str) {
@@ -82,18 +76,15 @@ fn unused(view: &View) -> Vec<String> {
 
 #[test]
 fn a_healthy_status_reads_old_directories_without_their_logs() {
-    for (mut view, of_old) in [
-        (three(|_| {}), DiskQuery::DatabaseHeader),
-        (three(all_down), DiskQuery::Header),
-    ] {
+    for (mut view, of_old) in
+        [(three(|_| {}), DiskQuery::DatabaseHeader), (three(all_down), DiskQuery::Header)]
+    {
         add_found(&mut view, "/old", FoundKind::Directory, "root", DAY_S + 1);
         add_found(&mut view, "/new", FoundKind::Directory, "root", DAY_S);
         view.copy_search = CopySearch::Quick;
         sort_found(&mut view);
-        let queries: Vec<_> = directories_to_read(&view)
-            .into_iter()
-            .map(|(_, query)| query)
-            .collect();
+        let queries: Vec<_> =
+            directories_to_read(&view).into_iter().map(|(_, query)| query).collect();
         assert_eq!(queries, [DiskQuery::Header, of_old]);
     }
 }
@@ -110,9 +101,7 @@ fn what_a_user_could_have_planted_needs_a_person() {
     ] {
         let mut view = all_wiped();
         add_read(&mut view, path, 1, disk(own_database("ab"), None));
-        facts(&mut view, 1).copies.found[0]
-            .writers
-            .insert(owner.to_owned());
+        facts(&mut view, 1).copies.found[0].writers.insert(owner.to_owned());
         assert_eq!(
             decision(&view),
             (is_taken, (!is_taken).then_some(Rival::Undecided)),
@@ -219,23 +208,15 @@ fn a_directory_is_only_taken_if_it_contains_every_snapshot() {
 
 #[test]
 fn a_newer_unreadable_file_is_listed_and_stops_a_recovery_if_it_may_be_a_backup() {
-    for (path, age_s, rows, is_taken) in [
-        ("/b/etcd.gpg", 1, 2, false),
-        ("/b/mail.gpg", 1, 2, true),
-        ("/b/etcd.gpg", 9, 1, true),
-    ] {
+    for (path, age_s, rows, is_taken) in
+        [("/b/etcd.gpg", 1, 2, false), ("/b/mail.gpg", 1, 2, true), ("/b/etcd.gpg", 9, 1, true)]
+    {
         let mut view = all_wiped();
         add_read(&mut view, RENAMED, 5, disk(database("ab"), None));
         add_found(&mut view, path, FoundKind::Sealed, "root", age_s);
-        view.found_files.insert(
-            (host(1), path.to_owned()),
-            FileContent::Unreadable("gpg".to_owned()),
-        );
-        assert_eq!(
-            (copy_list(&view).len(), decision(&view).0),
-            (rows, is_taken),
-            "{path} {age_s}"
-        );
+        view.found_files
+            .insert((host(1), path.to_owned()), FileContent::Unreadable("gpg".to_owned()));
+        assert_eq!((copy_list(&view).len(), decision(&view).0), (rows, is_taken), "{path} {age_s}");
     }
 }
 
@@ -252,10 +233,7 @@ fn a_large_archive_is_only_fetched_if_it_may_be_the_newest_copy() {
         view.snapshots.clear();
         add_found(&mut view, "/b/x", kind, "root", age_s);
         facts(&mut view, 1).copies.found[1].size = 1 << 30;
-        assert_eq!(
-            files_to_read(&view).pop().map(|(.., is_whole)| is_whole),
-            expected
-        );
+        assert_eq!(files_to_read(&view).pop().map(|(.., is_whole)| is_whole), expected);
     }
 }
 
@@ -263,14 +241,8 @@ fn a_large_archive_is_only_fetched_if_it_may_be_the_newest_copy() {
 fn a_survivor_needs_consent_if_a_copy_is_further() {
     let mut view = three(all_down);
     view.stored.insert(host(1), Ok(disk(database("ab"), None)));
-    let kept = Kept::Survivor {
-        host: host(1),
-        path: "new.db".to_owned(),
-    };
-    let stake = Stake {
-        hosts: all(3),
-        kept,
-    };
+    let kept = Kept::Survivor { host: host(1), path: "new.db".to_owned() };
+    let stake = Stake { hosts: all(3), kept };
     assert!(stake.gaps(&view).is_empty());
     add_read(&mut view, RENAMED, 5, disk(database("abc"), None));
     assert!(stake.gaps(&view)[0].needs_consent);
@@ -286,15 +258,9 @@ fn a_large_directory_is_only_verified_in_an_outage() {
         (all_wiped(), limit + 1, DiskReading::All, true),
         (three(|_| {}), limit + 1, DiskReading::All, false),
     ] {
-        let found = StoredDatabase {
-            size,
-            ..database("abcdefghijkl")
-        };
+        let found = StoredDatabase { size, ..database("abcdefghijkl") };
         add_read(&mut view, RENAMED, 1, disk(found, None));
-        let needs = Needs {
-            disks,
-            ..Needs::default()
-        };
+        let needs = Needs { disks, ..Needs::default() };
         let expected = is_verified.then(|| ((host(1), RENAMED.to_owned()), DiskQuery::Whole));
         assert_eq!(directories_to_verify(&view, &needs), expected.as_slice());
     }
@@ -303,11 +269,7 @@ fn a_large_directory_is_only_verified_in_an_outage() {
 #[test]
 fn a_directory_has_its_own_database_with_its_log() {
     let (mut view, first) = (all_wiped(), host(1));
-    let whole = StoredLog {
-        cluster_id: CLUSTER,
-        member_id: 1,
-        ..log("abc", 2, 3)
-    };
+    let whole = StoredLog { cluster_id: CLUSTER, member_id: 1, ..log("abc", 2, 3) };
     add_read(&mut view, RENAMED, 5, disk(database("ab"), Some(whole)));
     let copy = view.directory_copy(&first, RENAMED).unwrap();
     assert_eq!(copy.source, Source::Directory(&first, RENAMED));
@@ -330,32 +292,11 @@ fn a_directory_elsewhere_needs_the_members_url() {
         ("/var/lib/etcd2", other, other, "etcd1", false),
         ("/copy", &peer, other, "", true),
         ("/copy", other, &client, "", true),
-        (
-            "/copy",
-            "http://localhost:2380",
-            "http://localhost:2379",
-            "default",
-            false,
-        ),
-        (
-            "/var/lib/etcd-ci",
-            "http://localhost:2380",
-            "http://localhost:2379",
-            "default",
-            false,
-        ),
-        (
-            "/copy",
-            "http://localhost:2380",
-            "http://localhost:2379",
-            "etcd1",
-            true,
-        ),
+        ("/copy", "http://localhost:2380", "http://localhost:2379", "default", false),
+        ("/var/lib/etcd-ci", "http://localhost:2380", "http://localhost:2379", "default", false),
+        ("/copy", "http://localhost:2380", "http://localhost:2379", "etcd1", true),
     ] {
-        let own_log = StoredLog {
-            member_id: 1,
-            ..log("ab", 2, 2)
-        };
+        let own_log = StoredLog { member_id: 1, ..log("ab", 2, 2) };
         let (mut view, mut stored) = (all_wiped(), disk(database("ab"), Some(own_log)));
         stored.members.push(Member {
             id: 1,
@@ -389,21 +330,11 @@ fn a_cluster_that_has_passed_a_copy_still_names_it() {
     // Nothing shows the history of a copy with the cluster's own id.
     for (cluster_id, is_known) in [(0xc2, true), (CLUSTER, false)] {
         let mut view = three(|_| {});
-        let own_log = StoredLog {
-            cluster_id,
-            ..log("abc", 2, 3)
-        };
-        add_read(
-            &mut view,
-            RENAMED,
-            9 * DAY_S,
-            disk(database("abc"), Some(own_log)),
-        );
+        let own_log = StoredLog { cluster_id, ..log("abc", 2, 3) };
+        add_read(&mut view, RENAMED, 9 * DAY_S, disk(database("abc"), Some(own_log)));
         assert!(diagnose(&view).is_empty());
         assert_eq!(
-            warnings(&view, &[])
-                .iter()
-                .any(|found| found.summary.contains(RENAMED)),
+            warnings(&view, &[]).iter().any(|found| found.summary.contains(RENAMED)),
             is_known
         );
         assert_eq!(not_checked(&view).concat().contains(RENAMED), !is_known);
@@ -413,10 +344,7 @@ fn a_cluster_that_has_passed_a_copy_still_names_it() {
 #[test]
 fn a_later_backup_of_another_history_only_wins_if_a_person_chose_that_history() {
     for was_restored in [false, true] {
-        let own_log = StoredLog {
-            cluster_id: CLUSTER,
-            ..log("abc", 2, 3)
-        };
+        let own_log = StoredLog { cluster_id: CLUSTER, ..log("abc", 2, 3) };
         let mut view = all_wiped();
         add_read(&mut view, RENAMED, 9, disk(database("abc"), Some(own_log)));
         view.backups.push(KnownBackup {
@@ -433,21 +361,14 @@ fn a_later_backup_of_another_history_only_wins_if_a_person_chose_that_history() 
 
 #[test]
 fn an_outage_names_the_directories_that_are_useless() {
-    let damaged = StoredData {
-        database: Some(Err("page 3 is cut".to_owned())),
-        ..StoredData::default()
-    };
-    for (mut view, expected) in [
-        (three(|_| {}), ""),
-        (all_wiped(), "it is corrupt: page 3 is cut"),
-    ] {
+    let damaged =
+        StoredData { database: Some(Err("page 3 is cut".to_owned())), ..StoredData::default() };
+    for (mut view, expected) in [(three(|_| {}), ""), (all_wiped(), "it is corrupt: page 3 is cut")]
+    {
         add_read(&mut view, "/copy", 1, damaged.clone());
         add_read(&mut view, DATA, 1, damaged.clone());
         sort_found(&mut view);
-        let caveats: String = copy_list(&view)
-            .into_iter()
-            .filter_map(|row| row.caveat)
-            .collect();
+        let caveats: String = copy_list(&view).into_iter().filter_map(|row| row.caveat).collect();
         assert_eq!(caveats, expected);
     }
 }

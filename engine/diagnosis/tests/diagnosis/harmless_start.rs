@@ -57,10 +57,7 @@ fn only_several_large_databases_are_checked_on_their_hosts() {
 #[test]
 fn members_that_were_only_stopped_start() {
     assert_eq!(doubt(SAME, ["1"; 3], |_| {}), None);
-    assert_eq!(
-        doubt(["abc", "abcd", "abcd"], ["1", "2", "2"], |_| {}),
-        None
-    );
+    assert_eq!(doubt(["abc", "abcd", "abcd"], ["1", "2", "2"], |_| {}), None);
 }
 
 #[test]

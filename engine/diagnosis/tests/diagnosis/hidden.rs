@@ -41,10 +41,7 @@ fn a_database_ahead_of_the_log_needs_a_rebuild() {
     let with = |committed| {
         after(1, |view| {
             let database = 40;
-            let indexes = Indexes {
-                database,
-                committed,
-            };
+            let indexes = Indexes { database, committed };
             view.indexes.insert(host(1), Ok(indexes));
         })
     };
@@ -52,10 +49,7 @@ fn a_database_ahead_of_the_log_needs_a_rebuild() {
     let view = with(39);
     assert_eq!(causes(&view), [Cause::DamagedLog]);
     assert_eq!(view.has_working_quorum(), Some(false));
-    assert_eq!(
-        candidates(&view),
-        ["recover-majority.etcdrb survivor=etcd1"]
-    );
+    assert_eq!(candidates(&view), ["recover-majority.etcdrb survivor=etcd1"]);
 }
 
 #[test]
@@ -64,17 +58,10 @@ fn only_a_member_without_a_put_since_its_start_has_its_database_read() {
         for (n, puts) in [(1, 1.0), (2, 0.0)] {
             let first = Sample {
                 read: RaftRead::Answered { ms: 1 },
-                metrics: Ok(Metrics {
-                    puts: Some(puts),
-                    ..Metrics::default()
-                }),
+                metrics: Ok(Metrics { puts: Some(puts), ..Metrics::default() }),
             };
             let second = None;
-            let vitals = Vitals {
-                first,
-                first_at_ms: 0,
-                second,
-            };
+            let vitals = Vitals { first, first_at_ms: 0, second };
             view.vitals.insert(host(n), vitals);
         }
     });
@@ -90,10 +77,8 @@ fn a_pod_that_serves_next_to_its_data_is_not_healthy() {
             let data_dir = spec(1).data_dir;
             let dirs = &mut facts(view, 1).data_dirs;
             dirs.get_mut(&data_dir).unwrap().is_locked = is_locked;
-            let volumes = vec![Volume {
-                on_host: data_dir.clone(),
-                mounted_at: "/var/lib/etc".to_owned(),
-            }];
+            let volumes =
+                vec![Volume { on_host: data_dir.clone(), mounted_at: "/var/lib/etc".to_owned() }];
             service(view, 1).data_outside_volumes = Some(DataOutsideVolumes { data_dir, volumes });
         }))
     };
@@ -241,9 +226,7 @@ fn a_kubelet_is_not_started_on_the_manifest_of_an_empty_cluster() {
             view.backups.push(backup);
         });
         let mut findings = diagnose(&view).into_iter();
-        let found = findings
-            .find(|one| one.cause == Cause::KubeletStopped)
-            .unwrap();
+        let found = findings.find(|one| one.cause == Cause::KubeletStopped).unwrap();
         (found.command.unwrap(), found.task.unwrap())
     };
     assert_eq!(advice(&[3]).0, "systemctl start kubelet");

@@ -42,10 +42,8 @@ const STATES: [State; 11] = [
 
 fn fail(view: &mut View, n: usize, active: &str, line: &str) {
     stop(view, n);
-    let start = UnitStart {
-        lasted_ms: 50,
-        end: StartEnd::Failed("code=exited, status=2".to_owned()),
-    };
+    let start =
+        UnitStart { lasted_ms: 50, end: StartEnd::Failed("code=exited, status=2".to_owned()) };
     let facts = facts(view, n);
     (facts.log.starts, facts.log.notable) = (vec![start; 2], vec![line.to_owned()]);
     facts.services.get_mut("etcd").unwrap().active = active.to_owned();
@@ -65,17 +63,12 @@ fn cluster(states: [State; 3]) -> View {
             Wiped => wipe(&mut view, n),
             FullDisk => {
                 fail(&mut view, n, "activating", "");
-                facts(&mut view, n)
-                    .disks
-                    .insert(DATA.into(), DiskFacts::default());
+                facts(&mut view, n).disks.insert(DATA.into(), DiskFacts::default());
             }
             Unreachable => cut_off(&mut view, n),
         }
         if ![Wiped, Unreachable].contains(&state) {
-            let database = StoredDatabase {
-                revision: 5,
-                ..StoredDatabase::default()
-            };
+            let database = StoredDatabase { revision: 5, ..StoredDatabase::default() };
             let stored = StoredData {
                 database: Some(Ok(database)),
                 log: Some(StoredLog::default()),
@@ -124,15 +117,8 @@ fn a_readable_copy_always_leads_to_a_run_or_a_specific_task() {
 fn a_member_that_keeps_failing_on_its_data_is_lost_even_if_the_cause_is_unknown() {
     let stray_file = r#"{"level":"fatal","msg":"remove /data/member/snap/db.tmp: not empty"}"#;
     for failing in [UNKNOWN, Loops(stray_file)] {
-        assert_eq!(
-            first_run([Runs, Runs, failing]).unwrap(),
-            "replace.etcdrb member=etcd3"
-        );
-        assert!(
-            first_run([failing, failing, Wiped])
-                .unwrap()
-                .starts_with("recover-majority")
-        );
+        assert_eq!(first_run([Runs, Runs, failing]).unwrap(), "replace.etcdrb member=etcd3");
+        assert!(first_run([failing, failing, Wiped]).unwrap().starts_with("recover-majority"));
     }
 }
 
@@ -140,10 +126,7 @@ fn a_member_that_keeps_failing_on_its_data_is_lost_even_if_the_cause_is_unknown(
 fn no_run_starts_that_would_fail_on_a_full_disk() {
     assert_eq!(first_run([Runs, Runs, FullDisk]), None);
     assert_eq!(first_run([FullDisk, Wiped, Wiped]), None);
-    assert_eq!(
-        first_run([FullDisk, Stopped, Stopped]).unwrap(),
-        "start.etcdrb only=etcd2,etcd3"
-    );
+    assert_eq!(first_run([FullDisk, Stopped, Stopped]).unwrap(), "start.etcdrb only=etcd2,etcd3");
 }
 
 #[test]
@@ -190,9 +173,7 @@ fn a_run_that_has_just_failed_leads_to_the_next() {
     }
     let mut tried = Vec::new();
     for expected in ["start.etcdrb", "recover-majority.etcdrb"] {
-        let next = remedies(&view, &diagnose(&view), &tried)
-            .candidates
-            .remove(0);
+        let next = remedies(&view, &diagnose(&view), &tried).candidates.remove(0);
         assert_eq!(next.job.runbook(), expected);
         tried.push(next);
     }
@@ -210,10 +191,7 @@ fn a_member_that_has_failed_is_only_started_with_others_if_quorum_needs_it() {
         ([Runs, Stopped, GivenUp], "etcd2"),
         ([Stopped, GivenUp, Wiped], "etcd1,etcd2"),
     ] {
-        assert_eq!(
-            first_run(states),
-            Some(format!("start.etcdrb only={hosts}"))
-        );
+        assert_eq!(first_run(states), Some(format!("start.etcdrb only={hosts}")));
     }
 }
 
@@ -232,10 +210,7 @@ fn with_dead_hosts(states: [State; 3]) -> [View; 4] {
     [Timeout, Refused, HostUnreachable, NoCertificate].map(|cause| {
         let mut view = cluster(states);
         for (n, _) in (1..).zip(states).filter(|(_, state)| *state == Unreachable) {
-            let error = HostError::Timeout {
-                host: host(n),
-                limit_s: 10,
-            };
+            let error = HostError::Timeout { host: host(n), limit_s: 10 };
             view.hosts.insert(host(n), Err(error));
             silence(&mut view, n, cause);
         }
@@ -255,10 +230,7 @@ fn only_a_person_removes_the_member_of_a_dead_host() {
 
 #[test]
 fn a_rebuild_without_a_dead_host_needs_an_answer() {
-    for states in [
-        [Runs, Unreachable, Unreachable],
-        [Stopped, Wiped, Unreachable],
-    ] {
+    for states in [[Runs, Unreachable, Unreachable], [Stopped, Wiped, Unreachable]] {
         for view in with_dead_hosts(states) {
             let rebuild = &advice(&view).candidates[0];
             assert_eq!(rebuild.job.runbook(), "recover-majority.etcdrb");
@@ -297,9 +269,7 @@ fn a_rebuild_beside_voters_that_listen_says_that_it_splits_the_cluster() {
     let listening = Doubt::MayStillServe("`etcd2`, `etcd3`".to_owned());
     assert_eq!(rebuild.doubt, Some(listening));
     let mut overrides = rebuild.may_override.iter();
-    let (_, risk) = overrides
-        .find(|(name, _)| *name == "attested-dead")
-        .unwrap();
+    let (_, risk) = overrides.find(|(name, _)| *name == "attested-dead").unwrap();
     assert!(risk.contains("two clusters take writes"), "{risk}");
 }
 
@@ -327,10 +297,7 @@ fn a_member_that_may_be_replaced_is_only_removed_by_choice() {
             remedies.iter().map(|remedy| remedy.job.runbook()).collect()
         };
         let candidates = runbooks(&found.candidates);
-        assert!(
-            candidates.contains(&"replace.etcdrb"),
-            "{state:?}: {candidates:?}"
-        );
+        assert!(candidates.contains(&"replace.etcdrb"), "{state:?}: {candidates:?}");
         assert!(!candidates.contains(&"scale-down.etcdrb"), "{state:?}");
         assert_eq!(runbooks(&found.choices.concat()), ["scale-down.etcdrb"]);
     }

@@ -15,20 +15,13 @@ const COPY: &str = "/root/etcd-data";
 const DAY_S: i64 = 86_400;
 
 fn members(count: usize) -> Vec<Member> {
-    healthy_cluster(count)
-        .cluster
-        .membership()
-        .unwrap()
-        .to_vec()
+    healthy_cluster(count).cluster.membership().unwrap().to_vec()
 }
 
 fn disk(keys: &str, cluster_id: u64, day: i64) -> StoredData {
     StoredData {
         database: Some(Ok(database(keys))),
-        log: Some(StoredLog {
-            cluster_id,
-            ..log(keys, 2, keys.len() as u64)
-        }),
+        log: Some(StoredLog { cluster_id, ..log(keys, 2, keys.len() as u64) }),
         members: members(1),
         changed_s: Some(day * DAY_S),
         ..StoredData::default()
@@ -43,51 +36,24 @@ fn with_disks(own: Option<StoredData>, copy: Option<StoredData>) -> View {
         wipe(&mut view, 1);
     }
     view.stored.extend(own.map(|own| (host(1), Ok(own))));
-    view.directories
-        .extend(copy.map(|copy| ((host(1), COPY.to_owned()), Ok(copy))));
+    view.directories.extend(copy.map(|copy| ((host(1), COPY.to_owned()), Ok(copy))));
     view
 }
 
 #[test]
 fn the_disk_says_who_votes() {
-    let view = with_disks(
-        Some(StoredData {
-            members: members(2),
-            ..disk("ab", 1, 0)
-        }),
-        None,
-    );
+    let view = with_disks(Some(StoredData { members: members(2), ..disk("ab", 1, 0) }), None);
     assert_eq!(view.quorum().voters, 2);
-    assert_eq!(
-        other_members(&view),
-        [healthy_cluster(2).specs[&host(2)].address.clone()]
-    );
+    assert_eq!(other_members(&view), [healthy_cluster(2).specs[&host(2)].address.clone()]);
     assert!(candidates(&view)[0].starts_with("recover-majority"));
 }
 
 #[test]
 fn only_plain_addresses_of_the_members_own_cluster_are_used() {
-    let at = |url: &str| Member {
-        peer_urls: vec![url.to_owned()],
-        ..Member::default()
-    };
-    let odd = [
-        "http://-oProxyCommand:1",
-        "http://a,b:1",
-        "http://localhost:1",
-    ]
-    .map(at);
-    for members in [
-        [members(1), odd.to_vec()].concat(),
-        vec![at("http://192.0.2.1:2380")],
-    ] {
-        let view = with_disks(
-            Some(StoredData {
-                members,
-                ..disk("ab", 1, 0)
-            }),
-            None,
-        );
+    let at = |url: &str| Member { peer_urls: vec![url.to_owned()], ..Member::default() };
+    let odd = ["http://-oProxyCommand:1", "http://a,b:1", "http://localhost:1"].map(at);
+    for members in [[members(1), odd.to_vec()].concat(), vec![at("http://192.0.2.1:2380")]] {
+        let view = with_disks(Some(StoredData { members, ..disk("ab", 1, 0) }), None);
         assert!(other_members(&view).is_empty());
     }
 }
@@ -96,47 +62,21 @@ fn only_plain_addresses_of_the_members_own_cluster_are_used() {
 fn a_copy_is_recovered_only_if_the_member_has_nothing_of_its_own() {
     let cases = [
         ("moved away", None, disk("abc", 1, 0), true),
-        (
-            "started empty",
-            Some(disk("", 1, 9)),
-            disk("abc", 1, 0),
-            true,
-        ),
+        ("started empty", Some(disk("", 1, 9)), disk("abc", 1, 0), true),
         ("went back", Some(disk("ab", 1, 9)), disk("abc", 1, 0), true),
-        (
-            "went on",
-            Some(disk("abcd", 1, 0)),
-            disk("abc", 1, 0),
-            false,
-        ),
-        (
-            "another history",
-            Some(disk("xy", 2, 0)),
-            disk("abc", 1, 0),
-            false,
-        ),
+        ("went on", Some(disk("abcd", 1, 0)), disk("abc", 1, 0), false),
+        ("another history", Some(disk("xy", 2, 0)), disk("abc", 1, 0), false),
         (
             "another member",
             None,
-            StoredData {
-                members: members(2).split_off(1),
-                ..disk("abc", 1, 0)
-            },
+            StoredData { members: members(2).split_off(1), ..disk("abc", 1, 0) },
             false,
         ),
     ];
     for (name, own, copy, is_used) in cases {
         let view = with_disks(own, Some(copy));
-        assert_eq!(
-            causes(&view).contains(&Cause::UnusedCopy),
-            is_used,
-            "{name}"
-        );
-        assert_eq!(
-            candidates(&view).iter().any(|run| run.ends_with(COPY)),
-            is_used,
-            "{name}"
-        );
+        assert_eq!(causes(&view).contains(&Cause::UnusedCopy), is_used, "{name}");
+        assert_eq!(candidates(&view).iter().any(|run| run.ends_with(COPY)), is_used, "{name}");
     }
 }
 

@@ -7,10 +7,7 @@ use runbook_model::view::View;
 use crate::support::*;
 
 fn new_template() -> PodTemplate {
-    PodTemplate::New {
-        roll_back: "undo".to_owned(),
-        delete: "delete".to_owned(),
-    }
+    PodTemplate::New { roll_back: "undo".to_owned(), delete: "delete".to_owned() }
 }
 
 /// The pods from `first_changed` on have this template, and the third one lacks its image.
@@ -36,9 +33,7 @@ fn rollout(first_changed: usize, template: &PodTemplate) -> View {
 
 #[test]
 fn a_template_is_rolled_back_if_only_its_pods_fail() {
-    let withdrawn = PodTemplate::Withdrawn {
-        delete: "delete".to_owned(),
-    };
+    let withdrawn = PodTemplate::Withdrawn { delete: "delete".to_owned() };
     for (template, command) in [(new_template(), "undo && delete"), (withdrawn, "delete")] {
         let view = rollout(3, &template);
         let findings = diagnose(&view);

@@ -22,15 +22,9 @@ fn called(members: usize, callers: &[&str], age_s: i64) -> View {
 
 fn verdict(view: &View) -> &'static str {
     let findings = diagnose(view);
-    if findings
-        .iter()
-        .any(|found| found.cause == Cause::SplitBrain)
-    {
+    if findings.iter().any(|found| found.cause == Cause::SplitBrain) {
         "finding"
-    } else if warnings(view, &findings)
-        .iter()
-        .any(|found| found.cause == Cause::SplitBrain)
-    {
+    } else if warnings(view, &findings).iter().any(|found| found.cause == Cause::SplitBrain) {
         "warning"
     } else {
         "nothing"
@@ -41,16 +35,8 @@ fn verdict(view: &View) -> &'static str {
 fn rejected_peers_show_a_split_brain() {
     assert_eq!(verdict(&called(1, &["aa"], 0)), "finding");
     assert_eq!(verdict(&called(3, &["aa", "bb"], 0)), "finding");
-    assert_eq!(
-        verdict(&called(3, &["aa", "aa"], 0)),
-        "warning",
-        "one stray peer"
-    );
-    assert_eq!(
-        verdict(&called(1, &["aa", "bb"], 60)),
-        "nothing",
-        "they have stopped"
-    );
+    assert_eq!(verdict(&called(3, &["aa", "aa"], 0)), "warning", "one stray peer");
+    assert_eq!(verdict(&called(1, &["aa", "bb"], 60)), "nothing", "they have stopped");
     assert_eq!(verdict(&called(3, &["2"], 0)), "nothing", "a known member");
 }
 
@@ -59,11 +45,7 @@ fn a_log_that_was_not_read_is_reported() {
     let mut view = healthy_cluster(1);
     assert!(!not_checked(&view).concat().contains("split brain"));
     facts(&mut view, 1).log.unread = Some("etcd writes it to /dev/null".to_owned());
-    assert!(
-        not_checked(&view)
-            .concat()
-            .contains("etcd writes it to /dev/null")
-    );
+    assert!(not_checked(&view).concat().contains("etcd writes it to /dev/null"));
 }
 
 #[test]

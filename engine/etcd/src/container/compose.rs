@@ -3,11 +3,8 @@
 use std::path::{Path, PathBuf};
 
 /// With these options, Compose stops all containers as soon as one exits.
-const ABORTS: [&str; 3] = [
-    "--abort-on-container-exit",
-    "--abort-on-container-failure",
-    "--exit-code-from",
-];
+const ABORTS: [&str; 3] =
+    ["--abort-on-container-exit", "--abort-on-container-failure", "--exit-code-from"];
 
 /// A container's project, according to its labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,10 +44,7 @@ impl ComposeUnit {
         // systemd marks an optional directory with `-` or `!`.
         let dirs = [lines.next()?.trim_start_matches(['-', '!']), lines.next()?];
         let dirs = dirs.into_iter().filter(|dir| !dir.is_empty());
-        let mut place = Place {
-            dirs: dirs.map(PathBuf::from).collect(),
-            script_dirs: Vec::new(),
-        };
+        let mut place = Place { dirs: dirs.map(PathBuf::from).collect(), script_dirs: Vec::new() };
         let code = lines.filter(|line| !line.trim_start().starts_with('#'));
         for command in code.flat_map(|line| line.split([';', '&', '|'])) {
             let words = command.split_whitespace();

@@ -56,16 +56,12 @@ pub(super) fn texts(value: &Value) -> Vec<String> {
 
 pub(super) fn variables(config: &Value) -> BTreeMap<String, String> {
     let pairs = items(&config["Env"]).filter_map(|entry| entry.as_str()?.split_once('='));
-    pairs
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .collect()
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 /// The description of a volume or an image; none if the engine has none.
 pub(super) fn inspect(reference: Reference, references: &mut References) -> Option<Value> {
-    serde_json::from_str::<Vec<Value>>(&references.get(reference)?)
-        .ok()?
-        .pop()
+    serde_json::from_str::<Vec<Value>>(&references.get(reference)?).ok()?.pop()
 }
 
 /// A volume with options is only mounted while its container runs, so its directory says nothing.
@@ -74,21 +70,13 @@ pub(super) fn volume_dir(
     name: &str,
     references: &mut References,
 ) -> Result<String, String> {
-    let volume = inspect(
-        Reference::Volume(engine.to_owned(), name.to_owned()),
-        references,
-    )
-    .ok_or_else(|| format!("on the volume {name}, which doesn't exist"))?;
-    let (device, options) = (
-        text(&volume["Options"]["device"]),
-        text(&volume["Options"]["o"]),
-    );
+    let volume = inspect(Reference::Volume(engine.to_owned(), name.to_owned()), references)
+        .ok_or_else(|| format!("on the volume {name}, which doesn't exist"))?;
+    let (device, options) = (text(&volume["Options"]["device"]), text(&volume["Options"]["o"]));
     match volume["Driver"].as_str() {
         Some("local") if device.is_empty() => Ok(text(&volume["Mountpoint"])),
         Some("local") if options.split(',').any(|word| word.ends_with("bind")) => Ok(device),
-        _ => Err(format!(
-            "on the volume {name}, which is only mounted while the container runs"
-        )),
+        _ => Err(format!("on the volume {name}, which is only mounted while the container runs")),
     }
 }
 
@@ -104,10 +92,7 @@ impl InspectedContainer {
     ) -> Result<Vec<Self>, String> {
         let all: Vec<Value> = serde_json::from_str(output)
             .map_err(|_| format!("`{engine} inspect` printed no list of containers"))?;
-        Ok(all
-            .iter()
-            .map(|one| Self::read(engine, one, references))
-            .collect())
+        Ok(all.iter().map(|one| Self::read(engine, one, references)).collect())
     }
 
     fn read(engine: &str, found: &Value, references: &mut References) -> Self {
@@ -153,9 +138,7 @@ impl InspectedContainer {
             ),
             compose: compose_project(&config["Labels"]),
             is_removed_at_stop: host["AutoRemove"] == true,
-            labels: entries(&config["Labels"])
-                .map(|(name, _)| name.clone())
-                .collect(),
+            labels: entries(&config["Labels"]).map(|(name, _)| name.clone()).collect(),
         }
     }
 }
@@ -182,10 +165,8 @@ fn mounts(engine: &str, found: &Value, references: &mut References) -> Vec<Conta
     let mut all = Vec::new();
     for mount in items(&found["Mounts"]) {
         let asked = items(&host["Mounts"]).find(|asked| asked["Target"] == mount["Destination"]);
-        let subpath = text(asked.map_or(
-            &mount["SubPath"],
-            |asked| &asked["VolumeOptions"]["Subpath"],
-        ));
+        let subpath =
+            text(asked.map_or(&mount["SubPath"], |asked| &asked["VolumeOptions"]["Subpath"]));
         let (target, name) = (text(&mount["Destination"]), text(&mount["Name"]));
         all.push(match mount["Type"].as_str() {
             Some("bind") => ContainerMount {
@@ -210,18 +191,13 @@ fn mounts(engine: &str, found: &Value, references: &mut References) -> Vec<Conta
 fn network(found: &Value, name: &str) -> ContainerNetwork {
     let (host, id) = (&found["HostConfig"], text(&found["Id"]));
     let mode = text(&host["NetworkMode"]);
-    let mut network = ContainerNetwork {
-        is_hosts: mode == "host",
-        ..ContainerNetwork::default()
-    };
+    let mut network = ContainerNetwork { is_hosts: mode == "host", ..ContainerNetwork::default() };
     let is_shared = network.is_hosts || mode == "none" || mode.contains(':');
     for (net, link) in entries(&found["NetworkSettings"]["Networks"]).filter(|_| !is_shared) {
         let is_first = network.options.is_empty();
-        let mut aliases = [
-            texts(&link["Aliases"]),
-            vec![name.to_owned(), text(&found["Config"]["Hostname"])],
-        ]
-        .concat();
+        let mut aliases =
+            [texts(&link["Aliases"]), vec![name.to_owned(), text(&found["Config"]["Hostname"])]]
+                .concat();
         // The default networks have no names.
         aliases.retain(|alias| !id.starts_with(alias) && !matches!(&net[..], "bridge" | "podman"));
         aliases.sort();
@@ -229,9 +205,7 @@ fn network(found: &Value, name: &str) -> ContainerNetwork {
         let option = if is_first { "network-alias" } else { "alias" };
         let mut words = Vec::from_iter(aliases.iter().map(|alias| format!("--{option}={alias}")));
         for (option, key) in [("ip", "IPv4Address"), ("ip6", "IPv6Address")] {
-            let address = link["IPAMConfig"][key]
-                .as_str()
-                .filter(|text| !text.is_empty());
+            let address = link["IPAMConfig"][key].as_str().filter(|text| !text.is_empty());
             words.extend(address.map(|address| format!("--{option}={address}")));
         }
         match is_first {
@@ -252,16 +226,8 @@ fn network(found: &Value, name: &str) -> ContainerNetwork {
             network.publish(&format!("{address}{}:{port}", text(&binding["HostPort"])));
         }
     }
-    for (option, key) in [
-        ("add-host", "ExtraHosts"),
-        ("dns", "Dns"),
-        ("dns-search", "DnsSearch"),
-    ] {
-        network.options.extend(
-            texts(&host[key])
-                .iter()
-                .map(|value| format!("--{option}={value}")),
-        );
+    for (option, key) in [("add-host", "ExtraHosts"), ("dns", "Dns"), ("dns-search", "DnsSearch")] {
+        network.options.extend(texts(&host[key]).iter().map(|value| format!("--{option}={value}")));
     }
     network
 }
@@ -269,14 +235,10 @@ fn network(found: &Value, name: &str) -> ContainerNetwork {
 impl ContainerNetwork {
     /// Adds a value of `--publish`, as in `127.0.0.1:12379:2379/tcp`.
     pub(super) fn publish(&mut self, value: &str) {
-        let mut ports = value
-            .trim_end_matches("/tcp")
-            .rsplit(':')
-            .map(|port| port.parse().ok());
+        let mut ports = value.trim_end_matches("/tcp").rsplit(':').map(|port| port.parse().ok());
         if let (Some(Some(inner)), Some(Some(outer))) = (ports.next(), ports.next()) {
             self.published.push((outer, inner));
         }
-        self.options
-            .push(format!("--publish={}", value.trim_start_matches(':')));
+        self.options.push(format!("--publish={}", value.trim_start_matches(':')));
     }
 }

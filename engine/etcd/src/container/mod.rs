@@ -60,8 +60,7 @@ impl References {
     }
 
     fn file(&mut self, path: &str) -> Result<String, String> {
-        self.get(Reference::File(path.to_owned()))
-            .ok_or_else(|| format!("{path} can't be read"))
+        self.get(Reference::File(path.to_owned())).ok_or_else(|| format!("{path} can't be read"))
     }
 }
 
@@ -131,12 +130,8 @@ pub struct ContainerNetwork {
 impl ContainerDefinition {
     /// Whether it starts a member, and not a client, a proxy or another program.
     pub fn runs_etcd(&self) -> bool {
-        let words = || {
-            self.command
-                .iter()
-                .flat_map(|word| word.split_whitespace())
-                .map(program_name)
-        };
+        let words =
+            || self.command.iter().flat_map(|word| word.split_whitespace()).map(program_name);
         let is_proxy = words().any(|word| matches!(word, "grpc-proxy" | "gateway" | "--version"));
         let is_client =
             words().any(|word| matches!(word, "etcdctl" | "etcdutl" | "sleep" | "tail"));
@@ -147,9 +142,7 @@ impl ContainerDefinition {
     }
 
     fn is_bitnami(&self) -> bool {
-        self.command
-            .iter()
-            .any(|word| word.starts_with("/opt/bitnami/scripts/etcd/"))
+        self.command.iter().any(|word| word.starts_with("/opt/bitnami/scripts/etcd/"))
     }
 
     /// The words in front of the program that the command names: a shell with a script, other
@@ -208,10 +201,7 @@ impl ContainerDefinition {
     pub fn program_dir(&self) -> String {
         let program = self.call().ok().flatten().and_then(|call| call.program);
         let program = program.filter(|path| path.starts_with('/') && starts_etcd(path));
-        program
-            .unwrap_or_default()
-            .trim_end_matches("etcd")
-            .to_owned()
+        program.unwrap_or_default().trim_end_matches("etcd").to_owned()
     }
 
     /// etcd's settings, with absolute paths as the container sees them.
@@ -243,7 +233,7 @@ impl ContainerDefinition {
             settings = file.settings().map_err(|error| error.to_string())?;
         } else if call.is_none() && settings.get("data-dir").is_none() {
             return Err(
-                "a script in its image starts etcd, and `ETCD_DATA_DIR` isn't set".to_owned(),
+                "a script in its image starts etcd, and `ETCD_DATA_DIR` isn't set".to_owned()
             );
         }
         Ok(self.with_absolute_paths(&settings))
@@ -256,18 +246,12 @@ impl ContainerDefinition {
 
     /// The same settings with the host's paths, as far as the host has the files.
     pub fn settings_on_host(&self, settings: &Settings) -> Settings {
-        self.with_paths(settings, |path| {
-            self.host_path(path).unwrap_or_else(|_| path.to_owned())
-        })
+        self.with_paths(settings, |path| self.host_path(path).unwrap_or_else(|_| path.to_owned()))
     }
 
     fn with_paths(&self, settings: &Settings, map: impl Fn(&str) -> String) -> Settings {
         let mut mapped = settings.clone();
-        mapped.set(
-            "data-dir",
-            &map(&settings.data_dir(&self.working_dir)),
-            "etcd's default",
-        );
+        mapped.set("data-dir", &map(&settings.data_dir(&self.working_dir)), "etcd's default");
         for (flag, setting) in settings.iter() {
             if (flag.ends_with("-dir") || flag.ends_with("-file")) && !setting.value.is_empty() {
                 mapped.set(flag, &map(&setting.value), &setting.source);
@@ -286,9 +270,8 @@ impl ContainerDefinition {
     /// Why it has no such path.
     pub fn host_path(&self, path: &str) -> Result<String, String> {
         let path = self.absolute(path);
-        let (mount, rest) = self
-            .mount_of(&path)
-            .ok_or_else(|| format!("{path} isn't on a volume"))?;
+        let (mount, rest) =
+            self.mount_of(&path).ok_or_else(|| format!("{path} isn't on a volume"))?;
         match &mount.source {
             Ok(source) => Ok(plain_path(&Path::new(source).join(rest))),
             Err(why) => Err(format!("{path} is {why}")),
@@ -307,8 +290,7 @@ impl ContainerDefinition {
 
     pub fn storage_of(&self, path: &str) -> Storage {
         let path = self.absolute(path);
-        self.mount_of(&path)
-            .map_or(Storage::Layer, |(mount, _)| mount.storage.clone())
+        self.mount_of(&path).map_or(Storage::Layer, |(mount, _)| mount.storage.clone())
     }
 
     /// The innermost mount with an absolute path, and the rest of the path.
@@ -327,7 +309,5 @@ fn is_init(word: &str) -> bool {
 
 /// Without `.` and a slash at the end.
 fn plain_path(path: &Path) -> String {
-    std::path::PathBuf::from_iter(path.components())
-        .display()
-        .to_string()
+    std::path::PathBuf::from_iter(path.components()).display().to_string()
 }

@@ -15,32 +15,21 @@ const SHORT_SWITCHES: [char; 5] = ['d', 'i', 't', 'P', 'q'];
 /// Splits off the options, each without its dashes. The rest is the image and its command.
 fn options(mut words: &[String]) -> (Vec<(&str, &str)>, &[String]) {
     let mut found = Vec::new();
-    while let Some((word, rest)) = words
-        .split_first()
-        .filter(|(word, _)| word.starts_with('-'))
-    {
+    while let Some((word, rest)) = words.split_first().filter(|(word, _)| word.starts_with('-')) {
         words = rest;
         let (name, value) = match word.strip_prefix("--") {
-            Some(long) => long
-                .split_once('=')
-                .map_or((long, None), |(name, value)| (name, Some(value))),
+            Some(long) => {
+                long.split_once('=').map_or((long, None), |(name, value)| (name, Some(value)))
+            }
             None => {
                 let letters = word[1..].trim_start_matches(SHORT_SWITCHES);
                 let (name, value) = letters.split_at_checked(1).unwrap_or_default();
-                (
-                    name,
-                    Some(value.trim_start_matches('=')).filter(|value| !value.is_empty()),
-                )
+                (name, Some(value.trim_start_matches('=')).filter(|value| !value.is_empty()))
             }
         };
         let is_switch = name.is_empty() || SWITCHES.split(' ').any(|switch| switch == name);
-        let value = value.or_else(|| {
-            if is_switch {
-                None
-            } else {
-                words.split_off_first().map(String::as_str)
-            }
-        });
+        let value = value
+            .or_else(|| if is_switch { None } else { words.split_off_first().map(String::as_str) });
         found.push((name, value.unwrap_or_default()));
     }
     (found, words)
@@ -56,16 +45,10 @@ impl ContainerDefinition {
     ) -> Option<Self> {
         let (mut options, rest) = options(words);
         let (image, arguments) = rest.split_first()?;
-        let described = inspect(
-            Reference::Image(engine.to_owned(), image.clone()),
-            references,
-        );
-        let gap = described.is_none().then(|| {
-            format!(
-                "the host doesn't have its image, {}",
-                image.replace(UNKNOWN, "...")
-            )
-        });
+        let described = inspect(Reference::Image(engine.to_owned(), image.clone()), references);
+        let gap = described
+            .is_none()
+            .then(|| format!("the host doesn't have its image, {}", image.replace(UNKNOWN, "...")));
         let config = &described.unwrap_or_default()["Config"];
         let entry_point = options.iter().rfind(|(name, _)| *name == "entrypoint");
         let mut command = match entry_point {
@@ -96,15 +79,8 @@ impl ContainerDefinition {
                 found.gap.get_or_insert(why);
             }
         }
-        let own = found
-            .variables
-            .iter()
-            .filter(|(name, _)| name.starts_with("ETCD_"));
-        if own
-            .map(|(_, value)| value)
-            .chain(&found.command)
-            .any(|word| word.contains(UNKNOWN))
-        {
+        let own = found.variables.iter().filter(|(name, _)| name.starts_with("ETCD_"));
+        if own.map(|(_, value)| value).chain(&found.command).any(|word| word.contains(UNKNOWN)) {
             found.gap = Some("its unit computes some of etcd's settings at each start".to_owned());
         }
         if found.name.is_empty() {
@@ -116,10 +92,7 @@ impl ContainerDefinition {
                 && !matches!(&word[10..], "host" | "none" | "bridge" | "podman")
         };
         if found.network.options.iter().any(is_named_network) {
-            found
-                .network
-                .options
-                .push(format!("--network-alias={}", found.name));
+            found.network.options.push(format!("--network-alias={}", found.name));
         }
         Some(found)
     }
@@ -132,9 +105,7 @@ impl ContainerDefinition {
         references: &mut References,
     ) -> Result<(), String> {
         let known = || match value.contains(UNKNOWN) {
-            true => Err(format!(
-                "its unit computes the option `{option}` at each start"
-            )),
+            true => Err(format!("its unit computes the option `{option}` at each start")),
             false => Ok(value),
         };
         match option {
@@ -154,11 +125,8 @@ impl ContainerDefinition {
                 _ => self.mount("", "", value, references),
             },
             "mount" => {
-                let fields = Vec::from_iter(
-                    known()?
-                        .split(',')
-                        .filter_map(|field| field.split_once('=')),
-                );
+                let fields =
+                    Vec::from_iter(known()?.split(',').filter_map(|field| field.split_once('=')));
                 let field = |names: &[&str]| {
                     fields
                         .iter()
@@ -183,14 +151,10 @@ impl ContainerDefinition {
             "p" | "publish" => self.network.publish(known()?),
             "network-alias" | "ip" | "ip6" | "add-host" | "dns" | "dns-search" | "pod"
             | "pod-id-file" => {
-                self.network
-                    .options
-                    .push(format!("--{option}={}", known()?));
+                self.network.options.push(format!("--{option}={}", known()?));
             }
             "volumes-from" | "rootfs" | "env-host" => {
-                return Err(format!(
-                    "its unit has the option `{option}`, which isn't supported"
-                ));
+                return Err(format!("its unit has the option `{option}`, which isn't supported"));
             }
             _ => {}
         }
@@ -218,10 +182,6 @@ impl ContainerDefinition {
                 volume_dir(&self.engine, name, references).map(|dir| format!("{dir}/{subpath}"))
             }
         };
-        self.mounts.push(ContainerMount {
-            target: target.to_owned(),
-            source,
-            storage,
-        });
+        self.mounts.push(ContainerMount { target: target.to_owned(), source, storage });
     }
 }

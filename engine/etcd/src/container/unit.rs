@@ -31,29 +31,19 @@ impl UnitContainer {
         let values = |key: &'static str| {
             let settings = text.lines().filter_map(|line| line.split_once('='));
             let all = Vec::from_iter(
-                settings
-                    .filter(|(name, _)| name.trim() == key)
-                    .map(|(_, value)| value.trim()),
+                settings.filter(|(name, _)| name.trim() == key).map(|(_, value)| value.trim()),
             );
             // An empty value clears the earlier ones.
-            all.rsplit(|value| value.is_empty())
-                .next()
-                .unwrap_or_default()
-                .to_vec()
+            all.rsplit(|value| value.is_empty()).next().unwrap_or_default().to_vec()
         };
-        let mut reader = ScriptReader {
-            environment: BTreeMap::new(),
-            references,
-        };
+        let mut reader = ScriptReader { environment: BTreeMap::new(), references };
         for line in values("Environment") {
             reader.assign(&shlex::split(line).unwrap_or_default());
         }
         for path in values("EnvironmentFile") {
             reader.load(path.trim_start_matches('-'));
         }
-        let command = values("ExecStart")
-            .pop()?
-            .trim_start_matches(['-', '+', '!']);
+        let command = values("ExecStart").pop()?.trim_start_matches(['-', '+', '!']);
         // Quadlet writes a space within quotes as an escape.
         reader.find(&command.replace("\\x20", " ").replace("$$", "$"), 0)
     }
@@ -81,18 +71,12 @@ struct ScriptReader<'a> {
 impl ScriptReader<'_> {
     fn assign(&mut self, words: &[String]) {
         let pairs = words.iter().map_while(|word| assignment(word));
-        self.environment
-            .extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        self.environment.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
 
     fn load(&mut self, path: &str) {
-        let text = self
-            .references
-            .file(path)
-            .unwrap_or_default()
-            .replace("export ", "");
-        self.environment
-            .extend(variables(&text).map(|found| (found.name.to_owned(), found.value)));
+        let text = self.references.file(path).unwrap_or_default().replace("export ", "");
+        self.environment.extend(variables(&text).map(|found| (found.name.to_owned(), found.value)));
     }
 
     /// The last container that a script starts. Earlier ones only prepare it.
@@ -139,10 +123,7 @@ impl ScriptReader<'_> {
             _ if program.starts_with('/') && depth < DEEPEST_SCRIPT => {
                 let script = code_of(&self.references.file(program).ok()?, "");
                 let passed = shlex::try_join(arguments.iter().map(String::as_str)).ok()?;
-                self.find(
-                    &script.replace("\"$@\"", &passed).replace("$@", &passed),
-                    depth + 1,
-                )
+                self.find(&script.replace("\"$@\"", &passed).replace("$@", &passed), depth + 1)
             }
             _ => None,
         }

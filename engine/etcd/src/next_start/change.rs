@@ -62,9 +62,7 @@ impl NextStart {
             return Ok(vec![self.config_file(files)?.remove(flag)?]);
         }
         let all = self.settings_files(files)?;
-        setting_files(&all, flag)
-            .map(|file| file.remove(flag))
-            .collect()
+        setting_files(&all, flag).map(|file| file.remove(flag)).collect()
     }
 
     /// Changes the image of a static pod. Returns its manifest with the new text.
@@ -99,9 +97,7 @@ impl NextStart {
         if format == Format::Unit {
             // What systemd fills in has the same value as before.
             for (flag, setting) in self.settings.iter() {
-                if found
-                    .get(flag)
-                    .is_some_and(|written| written.contains(['$', '%']))
+                if found.get(flag).is_some_and(|written| written.contains(['$', '%']))
                     && !setting.value.contains(['$', '%'])
                 {
                     found.set(flag, &setting.value, &setting.source);
@@ -109,8 +105,7 @@ impl NextStart {
             }
         }
         let prefix = format!("{path}:");
-        self.settings
-            .retain(|setting| !setting.source.starts_with(&prefix));
+        self.settings.retain(|setting| !setting.source.starts_with(&prefix));
         self.settings = found.or(std::mem::take(&mut self.settings));
     }
 
@@ -199,16 +194,12 @@ fn setting_files<'a>(
 mod tests {
     use super::*;
 
-    const ENVIRONMENT: (&str, &str) = (
-        "/d/etcd.env",
-        "ETCD_MAX_WALS=5\nDAEMON_ARGS='--wal-dir /w'\n",
-    );
+    const ENVIRONMENT: (&str, &str) =
+        ("/d/etcd.env", "ETCD_MAX_WALS=5\nDAEMON_ARGS='--wal-dir /w'\n");
 
     /// A unit with these files, and its command as systemd reports it.
     fn installed(files: &[(&str, &str)], command: &str) -> (NextStart, BTreeMap<String, String>) {
-        let texts = files
-            .iter()
-            .map(|(path, text)| (path.to_string(), text.to_string()));
+        let texts = files.iter().map(|(path, text)| (path.to_string(), text.to_string()));
         let texts: BTreeMap<_, _> = texts.collect();
         let property = |(path, _): &(&str, &str)| match path.rsplit_once('.') {
             Some((_, "service")) => format!("FragmentPath={path}\n"),
@@ -217,12 +208,7 @@ mod tests {
         };
         let properties: String = files.iter().map(property).collect();
         let properties = format!("{properties}ExecStart={{ path=x ; argv[]={command} ; pid=0 }}\n");
-        (
-            NextStart::from_unit("etcd", &properties, &texts)
-                .unwrap()
-                .unwrap(),
-            texts,
-        )
+        (NextStart::from_unit("etcd", &properties, &texts).unwrap().unwrap(), texts)
     }
 
     #[test]
@@ -232,11 +218,7 @@ mod tests {
         let (next, texts) = installed(&files, "/bin/etcd $DAEMON_ARGS");
         let changed = next.set("name", "etcd1", &texts).unwrap();
         assert_eq!(changed.path, ENVIRONMENT.0);
-        assert!(
-            changed
-                .text
-                .starts_with("ETCD_MAX_WALS=5\nETCD_NAME=etcd1\n")
-        );
+        assert!(changed.text.starts_with("ETCD_MAX_WALS=5\nETCD_NAME=etcd1\n"));
 
         assert_eq!(next.settings.source("wal-dir"), Some("/d/etcd.env:2"));
         let error = next.set("wal-dir", "/x", &texts).unwrap_err();
@@ -245,28 +227,16 @@ mod tests {
 
     #[test]
     fn changes_the_command_that_systemd_uses() {
-        let unit = (
-            "/u/etcd.service",
-            "[Service]\nExecStart=/bin/etcd --name=old\n",
-        );
-        let drop_in = (
-            "/u/a.conf",
-            "[Service]\nExecStart=\nExecStart=/bin/etcd --name=new\n",
-        );
+        let unit = ("/u/etcd.service", "[Service]\nExecStart=/bin/etcd --name=old\n");
+        let drop_in = ("/u/a.conf", "[Service]\nExecStart=\nExecStart=/bin/etcd --name=new\n");
         let (next, texts) = installed(&[unit, drop_in, ENVIRONMENT], "/bin/etcd --name=new");
         assert_eq!(next.settings.source("name"), Some("/u/a.conf:3"));
         let changed = next.set("name", "x", &texts).unwrap();
         assert_eq!(changed.path, drop_in.0);
         assert_eq!(changed.text, drop_in.1.replace("new", "x"));
         let changed = next.remove("name", &texts).unwrap();
-        assert_eq!(
-            changed.iter().map(|f| f.path.as_str()).collect::<Vec<_>>(),
-            [drop_in.0]
-        );
-        assert_eq!(
-            next.set("metrics", "basic", &texts).unwrap().path,
-            ENVIRONMENT.0
-        );
+        assert_eq!(changed.iter().map(|f| f.path.as_str()).collect::<Vec<_>>(), [drop_in.0]);
+        assert_eq!(next.set("metrics", "basic", &texts).unwrap().path, ENVIRONMENT.0);
         assert!(next.set("name", "x", &BTreeMap::new()).is_err());
     }
 
@@ -274,24 +244,14 @@ mod tests {
     fn changes_plain_flags_inside_a_script() {
         let script = "mkdir -p /var/lib/etcd && exec etcd --name a --wal-dir=$$W 2>&1";
         let unit = format!("[Service]\nEnvironment=W=/w\nExecStart=/bin/sh -c '{script}'\n");
-        let (next, texts) = installed(
-            &[("/u/etcd.service", &unit)],
-            &format!("/bin/sh -c {script}"),
-        );
+        let (next, texts) =
+            installed(&[("/u/etcd.service", &unit)], &format!("/bin/sh -c {script}"));
         let set = |flag, value| next.set(flag, value, &texts).map(|file| file.text);
         assert_eq!(set("name", "b").unwrap(), unit.replace("name a", "name b"));
-        assert_eq!(
-            set("metrics", "basic").unwrap(),
-            unit.replace(" 2>", " --metrics=basic 2>")
-        );
-        assert_eq!(
-            next.remove("name", &texts).unwrap()[0].text,
-            unit.replace(" --name a", "")
-        );
+        assert_eq!(set("metrics", "basic").unwrap(), unit.replace(" 2>", " --metrics=basic 2>"));
+        assert_eq!(next.remove("name", &texts).unwrap()[0].text, unit.replace(" --name a", ""));
         assert!(set("wal-dir", "/x").is_err());
-        for value in [
-            "a b", "a;b", "$b", "*", "a'b", "a\"b\"", "{a,b}", "a\\b", ">b", "",
-        ] {
+        for value in ["a b", "a;b", "$b", "*", "a'b", "a\"b\"", "{a,b}", "a\\b", ">b", ""] {
             assert!(set("name", value).is_err(), "{value}");
         }
     }
@@ -315,14 +275,9 @@ mod tests {
     fn replaces_a_value_that_comes_from_a_variable() {
         let command = "/bin/etcd --name=${NODE} --initial-cluster-state=${STATE}";
         let unit = format!("[Service]\nExecStart={command}\n");
-        let files = [
-            ("/d/etcd.service", unit.as_str()),
-            ("/d/node", "NODE=a\nSTATE=new\n"),
-        ];
+        let files = [("/d/etcd.service", unit.as_str()), ("/d/node", "NODE=a\nSTATE=new\n")];
         let (mut next, texts) = installed(&files, command);
-        let file = next
-            .set("initial-cluster-state", "existing", &texts)
-            .unwrap();
+        let file = next.set("initial-cluster-state", "existing", &texts).unwrap();
         assert_eq!(file.text, unit.replace("${STATE}", "existing"));
         next.file_changed(&file.path, &file.text);
         assert_eq!(next.settings.get("name"), Some("a"));

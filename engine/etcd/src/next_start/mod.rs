@@ -44,9 +44,7 @@ pub struct NextStart {
 impl NextStart {
     /// Such a script is named `etcd`, but has the settings itself.
     pub fn is_init_script(&self) -> bool {
-        self.program
-            .as_ref()
-            .is_some_and(|path| path.contains("/init.d/"))
+        self.program.as_ref().is_some_and(|path| path.contains("/init.d/"))
     }
 
     /// Parses a unit's `properties`, as printed by
@@ -101,10 +99,7 @@ impl NextStart {
         let mut environment: BTreeMap<String, Setting> = BTreeMap::new();
         for word in values("Environment").flat_map(assignments) {
             if let Some((name, value)) = word.split_once('=') {
-                let setting = Setting {
-                    value: value.to_owned(),
-                    source: unit.clone(),
-                };
+                let setting = Setting { value: value.to_owned(), source: unit.clone() };
                 environment.insert(name.to_owned(), setting);
             }
         }
@@ -118,10 +113,8 @@ impl NextStart {
                 missing_file = Some(path.to_owned());
             }
             for variable in variables(text_of(path)) {
-                let setting = Setting {
-                    value: variable.value,
-                    source: format!("{path}:{}", variable.line),
-                };
+                let setting =
+                    Setting { value: variable.value, source: format!("{path}:{}", variable.line) };
                 environment.insert(variable.name.to_owned(), setting);
             }
             read_files.push(path.to_owned());
@@ -153,10 +146,7 @@ impl NextStart {
             user: user.unwrap_or("root").to_owned(),
             settings: flags.or(from_environment),
             files: read_files,
-            launch_files: paths
-                .flat_map(str::split_whitespace)
-                .map(str::to_owned)
-                .collect(),
+            launch_files: paths.flat_map(str::split_whitespace).map(str::to_owned).collect(),
             image: None,
             program: call.program,
         };
@@ -309,18 +299,14 @@ fn etcd_call<'a>(
     let end = line.rfind(" ; ignore_errors=").or_else(|| line.find(" ; "));
     let line = &line[..end.unwrap_or(line.len())];
     if let Some(name) = implicit_in_config_path(line, environment) {
-        return Err(format!(
-            "the path of its configuration file depends on `{name}`"
-        ));
+        return Err(format!("the path of its configuration file depends on `{name}`"));
     }
     let words = expand(line, environment);
     let call = match script_position(&words) {
         // systemd prints the words without quotes, so the script is the rest of the line.
         Some(at) => {
             let script = line.splitn(at + 1, ' ').nth(at).unwrap_or_default();
-            let values = environment
-                .iter()
-                .map(|(name, var)| (name.clone(), var.value.clone()));
+            let values = environment.iter().map(|(name, var)| (name.clone(), var.value.clone()));
             EtcdCall::of_script(&script.replace("$$", "$"), values.collect())?
         }
         None => EtcdCall::of_command(&words),
@@ -329,10 +315,9 @@ fn etcd_call<'a>(
         // A wrapper script or a container engine passes the flags on. k3s runs etcd in its own
         // process, and its flags have other meanings.
         let starts_etcd = words.iter().any(|word| is_etcd(word));
-        return Ok(starts_etcd.then(|| EtcdCall {
-            arguments: words[1..].to_vec(),
-            ..EtcdCall::default()
-        }));
+        return Ok(
+            starts_etcd.then(|| EtcdCall { arguments: words[1..].to_vec(), ..EtcdCall::default() })
+        );
     };
     for (name, value) in call.variables.clone() {
         let source = unit.to_owned();
@@ -340,10 +325,7 @@ fn etcd_call<'a>(
         if let Some(other) = environment.insert(name.clone(), Setting { value, source })
             && is_own
         {
-            return Err(format!(
-                "its command overrides `{name}` of {}",
-                other.source
-            ));
+            return Err(format!("its command overrides `{name}` of {}", other.source));
         }
     }
     Ok(Some(call))
@@ -355,22 +337,16 @@ fn implicit_in_config_path(
     environment: &BTreeMap<String, Setting>,
 ) -> Option<&'static str> {
     let words: Vec<_> = line.split_whitespace().collect();
-    let flag = flags(&words)
-        .into_iter()
-        .find(|flag| flag.name == CONFIG_FILE)?;
+    let flag = flags(&words).into_iter().find(|flag| flag.name == CONFIG_FILE)?;
     let is_used = |name: &&str| flag.value.contains(&format!("${{{name}}}"));
-    let mut unset = IMPLICIT
-        .into_iter()
-        .filter(|name| !environment.contains_key(*name));
+    let mut unset = IMPLICIT.into_iter().filter(|name| !environment.contains_key(*name));
     unset.find(is_used)
 }
 
 /// Whether a word of a command line names the program, perhaps within a shell command.
 fn is_etcd(word: &str) -> bool {
     let word = word.trim_matches(['"', '\'']);
-    word.rsplit('/')
-        .next()
-        .is_some_and(|name| name.starts_with("etcd"))
+    word.rsplit('/').next().is_some_and(|name| name.starts_with("etcd"))
 }
 
 /// Splits a command line into words and replaces variables. Like systemd, splits the value of
@@ -402,12 +378,8 @@ mod tests {
     use super::*;
 
     fn next_start(properties: &str, files: &[(&str, &str)]) -> NextStart {
-        let files = files
-            .iter()
-            .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
-        NextStart::from_unit("etcd", properties, &files.collect())
-            .unwrap()
-            .unwrap()
+        let files = files.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
+        NextStart::from_unit("etcd", properties, &files.collect()).unwrap().unwrap()
     }
 
     fn exec_start(words: &str) -> String {
@@ -419,10 +391,7 @@ mod tests {
         let start = |words: &str| {
             NextStart::from_unit("k3s", &exec_start(words), &BTreeMap::new()).unwrap()
         };
-        assert_eq!(
-            start("/usr/local/bin/k3s server --data-dir=/srv --etcd-expose-metrics"),
-            None
-        );
+        assert_eq!(start("/usr/local/bin/k3s server --data-dir=/srv --etcd-expose-metrics"), None);
         assert!(start("/bin/sh -c 'exec /opt/etcd/etcd --data-dir=/srv'").is_some());
     }
 
@@ -435,11 +404,8 @@ mod tests {
             "/usr/bin/env ETCD_NAME=a etcd",
         ] {
             let next = next_start(&format!("Environment=NAME=a\n{}", exec_start(command)), &[]);
-            let found: Vec<_> = next
-                .settings
-                .iter()
-                .map(|(flag, s)| (flag, s.value.as_str()))
-                .collect();
+            let found: Vec<_> =
+                next.settings.iter().map(|(flag, s)| (flag, s.value.as_str())).collect();
             assert_eq!(found, [("name", "a")], "{command}");
         }
         let unit = format!(
@@ -466,15 +432,9 @@ mod tests {
     #[test]
     fn finds_the_program_that_a_unit_starts() {
         for (command, program) in [
-            (
-                "/opt/bin/etcd --data-dir /var/lib/etcd",
-                Some("/opt/bin/etcd"),
-            ),
+            ("/opt/bin/etcd --data-dir /var/lib/etcd", Some("/opt/bin/etcd")),
             ("/usr/bin/nice -n 1 /usr/bin/etcd", Some("/usr/bin/etcd")),
-            (
-                "/bin/sh -c cd /var/lib/etcd ; exec /usr/bin/etcd",
-                Some("/usr/bin/etcd"),
-            ),
+            ("/bin/sh -c cd /var/lib/etcd ; exec /usr/bin/etcd", Some("/usr/bin/etcd")),
             ("/bin/sh -c $(cat /etc/release)/etcd", None),
             ("/opt/start.sh --data-dir /var/lib/etcd", None),
         ] {
@@ -523,11 +483,7 @@ mod tests {
         let file = |path: &str, text: &str| (path.to_owned(), text.to_owned());
         let name = file("/etc/etcd.env", "\nETCD_NAME=a\n");
         for (command, files, expected) in [
-            (
-                "/bin/etcd",
-                vec![],
-                "/etc/etcd.env: etcd.service reads this file, but there is none",
-            ),
+            ("/bin/etcd", vec![], "/etc/etcd.env: etcd.service reads this file, but there is none"),
             (
                 "/bin/etcd --name=b",
                 vec![name.clone()],
@@ -577,11 +533,7 @@ mod tests {
             ("", "/bin/etcd --config-file=${DIR}/e.yml", "DIR=/c"),
             ("", "/bin/sh -c etcd -config-file $FILE", "FILE=/c/e.yml"),
             ("", "/bin/etcd --config-file=c/e.yml", ""),
-            (
-                "WorkingDirectory=!/c",
-                "/bin/etcd",
-                "ETCD_CONFIG_FILE=./e.yml",
-            ),
+            ("WorkingDirectory=!/c", "/bin/etcd", "ETCD_CONFIG_FILE=./e.yml"),
         ] {
             let path = found(more, command, variables);
             assert_eq!(path.as_deref(), Some("/c/e.yml"), "{command}");
@@ -590,10 +542,7 @@ mod tests {
             ("RootDirectory=/jail", "/bin/etcd --config-file=/e.yml"),
             ("WorkingDirectory=~", "/bin/etcd --config-file=e.yml"),
             ("", "/bin/sh -c cd /c ; exec etcd --config-file=e.yml"),
-            (
-                "",
-                "/bin/etcd --config-file ${CONFIGURATION_DIRECTORY}/e.yml",
-            ),
+            ("", "/bin/etcd --config-file ${CONFIGURATION_DIRECTORY}/e.yml"),
         ] {
             let why = found(more, command, "").unwrap();
             assert!(why.starts_with("runbook can't tell"), "{command}: {why}");
@@ -604,10 +553,7 @@ mod tests {
     #[test]
     fn configuration_file_replaces_all_other_settings() {
         let properties = "Environment=ETCD_NAME=ignored\n";
-        let file = [(
-            "/etc/etcd/etcd.yml",
-            r#"{"name": "etcd1", "data-dir": "/d"}"#,
-        )];
+        let file = [("/etc/etcd/etcd.yml", r#"{"name": "etcd1", "data-dir": "/d"}"#)];
         let next = next_start(
             &format!(
                 "{properties}{}",

@@ -67,13 +67,7 @@ impl PodCommand {
         let (call, is_understood) = self.call().unwrap_or_else(|| {
             let arguments = self.expanded_words();
             let is_for_image = arguments.first().is_none_or(|word| word.starts_with('-'));
-            (
-                EtcdCall {
-                    arguments,
-                    ..EtcdCall::default()
-                },
-                is_for_image,
-            )
+            (EtcdCall { arguments, ..EtcdCall::default() }, is_for_image)
         });
         let variables = self.variables.iter().chain(&call.variables);
         let variables = variables.map(|(name, value)| (name.as_str(), value.as_str()));
@@ -94,9 +88,7 @@ impl PodCommand {
         let Some(script) = script_position(&words).and_then(|at| words.get(at)) else {
             return Some((EtcdCall::of_command(&words)?, true));
         };
-        let lines = script
-            .lines()
-            .filter(|line| !line.trim_start().starts_with('#'));
+        let lines = script.lines().filter(|line| !line.trim_start().starts_with('#'));
         let script = Vec::from_iter(lines).join("\n").replace("\\\n", " ");
         match EtcdCall::of_script(&script, self.variables.clone()) {
             Ok(call) => Some((call?, true)),
@@ -115,11 +107,7 @@ fn written_call(script: &str) -> EtcdCall {
     let arguments = |line: &str| {
         let mut words = shlex::split(line)?.into_iter();
         words.find(|word| starts_etcd(word))?;
-        Some(
-            words
-                .map(|word| word.replace(['$', '`'], UNKNOWN))
-                .collect(),
-        )
+        Some(words.map(|word| word.replace(['$', '`'], UNKNOWN)).collect())
     };
     EtcdCall {
         arguments: script.lines().rev().find_map(arguments).unwrap_or_default(),

@@ -39,9 +39,7 @@ impl EtcdCall {
         Some(Self {
             program: Some(call[0].clone()).filter(|path| !path.contains(UNKNOWN)),
             arguments: call[1..].to_vec(),
-            variables: variables
-                .map(|(k, v)| (k.to_owned(), v.to_owned()))
-                .collect(),
+            variables: variables.map(|(k, v)| (k.to_owned(), v.to_owned())).collect(),
         })
     }
 
@@ -60,9 +58,7 @@ impl EtcdCall {
             if let Some(mut call) = Self::of_command(&words) {
                 exported.append(&mut call.variables);
                 call.variables = exported;
-                return hidden
-                    .or_else(|| call.unknown_part())
-                    .map_or(Ok(Some(call)), Err);
+                return hidden.or_else(|| call.unknown_part()).map_or(Ok(Some(call)), Err);
             }
             let program = words.first().map_or("", String::as_str);
             if matches!(program, "." | "source" | "eval" | "set" | "read" | "unset")
@@ -75,9 +71,7 @@ impl EtcdCall {
             let is_export = program == "export";
             let assigned = words.iter().skip(usize::from(is_export));
             for (name, value) in assigned.map_while(|word| assignment(word)) {
-                let was_set = environment
-                    .insert(name.to_owned(), value.to_owned())
-                    .is_some();
+                let was_set = environment.insert(name.to_owned(), value.to_owned()).is_some();
                 if is_export || was_set {
                     exported.insert(name.to_owned(), value.to_owned());
                 }
@@ -87,15 +81,10 @@ impl EtcdCall {
     }
 
     fn unknown_part(&self) -> Option<String> {
-        let own = self
-            .variables
-            .iter()
-            .filter(|(name, _)| name.starts_with("ETCD_"));
+        let own = self.variables.iter().filter(|(name, _)| name.starts_with("ETCD_"));
         let own = own.map(|(name, value)| format!("{name}={value}"));
         let mut all = self.arguments.iter().cloned().chain(own);
-        let word = all
-            .find(|word| word.contains(UNKNOWN))?
-            .replace(UNKNOWN, "...");
+        let word = all.find(|word| word.contains(UNKNOWN))?.replace(UNKNOWN, "...");
         let word = crate::redaction::LogFilter::default().redact(&word);
         Some(format!("its script computes `{word}` at each start"))
     }
@@ -129,11 +118,7 @@ impl Words {
             return self.push(value);
         }
         for c in value.chars() {
-            if c.is_whitespace() {
-                self.end_word()
-            } else {
-                self.push(c.encode_utf8(&mut [0; 4]))
-            }
+            if c.is_whitespace() { self.end_word() } else { self.push(c.encode_utf8(&mut [0; 4])) }
         }
     }
 }
@@ -141,9 +126,7 @@ impl Words {
 /// Without lines of comments, and with continued lines joined by `separator`.
 pub(crate) fn code_of(text: &str, separator: &str) -> String {
     let lines = text.split_inclusive('\n');
-    let code: String = lines
-        .filter(|line| !line.trim_start().starts_with(['#', ';']))
-        .collect();
+    let code: String = lines.filter(|line| !line.trim_start().starts_with(['#', ';'])).collect();
     code.replace("\\\n", separator)
 }
 
@@ -180,9 +163,7 @@ pub(crate) fn next_command(
     }
     words.end_word();
     let all = words.done.into_iter().enumerate();
-    all.filter(|(at, _)| !redirections.contains(at))
-        .map(|(_, word)| word)
-        .collect()
+    all.filter(|(at, _)| !redirections.contains(at)).map(|(_, word)| word).collect()
 }
 
 /// The value of what follows a `$` or a backtick.
@@ -223,54 +204,27 @@ mod tests {
 
     fn call(script: &str) -> Result<Option<EtcdCall>, String> {
         let environment = [("NAME", "a b"), ("ARGS", "--x 1")];
-        EtcdCall::of_script(
-            script,
-            environment
-                .map(|(k, v)| (k.to_owned(), v.to_owned()))
-                .into(),
-        )
+        EtcdCall::of_script(script, environment.map(|(k, v)| (k.to_owned(), v.to_owned())).into())
     }
 
     #[test]
     fn finds_the_arguments_of_etcd() {
         for (script, expected) in [
-            (
-                "GOMAXPROCS=$(nproc) /usr/bin/etcd --log-level=info",
-                &["--log-level=info"][..],
-            ),
-            (
-                r#"exec etcd --name="${NAME}" $ARGS $NONE '$x'"#,
-                &["--name=a b", "--x", "1", "$x"],
-            ),
-            (
-                "set -e; mkdir -p /var/lib/etcd && exec nice -n -5 etcd --y",
-                &["--y"],
-            ),
+            ("GOMAXPROCS=$(nproc) /usr/bin/etcd --log-level=info", &["--log-level=info"][..]),
+            (r#"exec etcd --name="${NAME}" $ARGS $NONE '$x'"#, &["--name=a b", "--x", "1", "$x"]),
+            ("set -e; mkdir -p /var/lib/etcd && exec nice -n -5 etcd --y", &["--y"]),
             ("etcd --y >>/var/log/etcd 2>&1 --z | tee", &["--y", "--z"]),
-            (
-                "D=/srv; etcd --data-dir $D/etcd",
-                &["--data-dir", "/srv/etcd"],
-            ),
+            ("D=/srv; etcd --data-dir $D/etcd", &["--data-dir", "/srv/etcd"]),
         ] {
-            assert_eq!(
-                call(script).unwrap().unwrap().arguments,
-                expected,
-                "{script}"
-            );
+            assert_eq!(call(script).unwrap().unwrap().arguments, expected, "{script}");
         }
         assert_eq!(call("chown etcd /var/lib/etcd; exec start"), Ok(None));
     }
 
     #[test]
     fn finds_the_variables_that_reach_etcd() {
-        let found = call("export ETCD_A=1; ETCD_B=2; ETCD_C=$NAME etcd")
-            .unwrap()
-            .unwrap();
-        let found: Vec<_> = found
-            .variables
-            .iter()
-            .map(|(k, v)| format!("{k}={v}"))
-            .collect();
+        let found = call("export ETCD_A=1; ETCD_B=2; ETCD_C=$NAME etcd").unwrap().unwrap();
+        let found: Vec<_> = found.variables.iter().map(|(k, v)| format!("{k}={v}")).collect();
         assert_eq!(found, ["ETCD_A=1", "ETCD_C=a b"]);
     }
 

@@ -5,20 +5,14 @@ use std::ops::Range;
 use super::{MASK, assignments, first_word, has_login, is_name_char, is_public, is_variable};
 use crate::{Format, SettingsFile, StaticPod, environment_file, flags};
 
-const FORMATS: [Format; 4] = [
-    Format::Environment,
-    Format::Unit,
-    Format::ConfigFile,
-    Format::Manifest,
-];
+const FORMATS: [Format; 4] =
+    [Format::Environment, Format::Unit, Format::ConfigFile, Format::Manifest];
 
 /// Whether a text is an environment file, a unit, a manifest or etcd's configuration file. Such
 /// files often have secrets even if every user of the host can read them.
 pub fn configures_service(text: &str) -> bool {
     assignments(text).any(|(name, _)| is_variable(name))
-        || ["[Service]", "containers:"]
-            .iter()
-            .any(|mark| text.contains(mark))
+        || ["[Service]", "containers:"].iter().any(|mark| text.contains(mark))
         || !public_values(text).is_empty()
 }
 
@@ -26,13 +20,8 @@ pub fn configures_service(text: &str) -> bool {
 /// of such lines configures a service if one of them does, and its lines can be redacted one by one.
 /// When in doubt, this is false.
 pub fn is_self_contained(line: &str) -> bool {
-    const MARKS: [&str; 5] = [
-        "ETCD_",
-        "[Service]",
-        "containers",
-        "-transport-security",
-        "socket-options",
-    ];
+    const MARKS: [&str; 5] =
+        ["ETCD_", "[Service]", "containers", "-transport-security", "socket-options"];
     if line.contains(['\r', '\\']) || MARKS.iter().any(|mark| line.contains(mark)) {
         return false;
     }
@@ -123,9 +112,7 @@ fn values_of(text: &str, flag: &str) -> Vec<Range<usize>> {
 /// The name that starts each line, and the names of etcd's settings anywhere.
 fn names(text: &str) -> Vec<Range<usize>> {
     let values = environment_file::variables(text).map(|variable| variable.value_at);
-    let quoted: Vec<_> = values
-        .filter(|at| text[at.start..].starts_with(['"', '\'']))
-        .collect();
+    let quoted: Vec<_> = values.filter(|at| text[at.start..].starts_with(['"', '\''])).collect();
     let mut all = Vec::new();
     for (mut at, line) in code_lines(text) {
         let next = quoted.get(quoted.partition_point(|value| value.end <= at));
@@ -135,11 +122,7 @@ fn names(text: &str) -> Vec<Range<usize>> {
         for part in line.split_inclusive(|c| !is_name_char(c)) {
             let word = part.trim_end_matches(|c| !is_name_char(c));
             let flag = crate::flag_of(word);
-            if word
-                .strip_prefix("--")
-                .or(flag.as_deref())
-                .is_some_and(flags::is_known)
-            {
+            if word.strip_prefix("--").or(flag.as_deref()).is_some_and(flags::is_known) {
                 all.push(at..at + word.len() + usize::from(part.ends_with('=')));
             }
             at += part.len();
@@ -202,24 +185,10 @@ mod tests {
 
     #[test]
     fn a_line_is_self_contained_unless_it_may_have_a_setting_or_continue() {
-        for line in [
-            "",
-            "# it's a name",
-            "10.0.0.1 db",
-            "KEY=\"a b\"",
-            "[Journal]",
-            "a: b",
-        ] {
+        for line in ["", "# it's a name", "10.0.0.1 db", "KEY=\"a b\"", "[Journal]", "a: b"] {
             assert!(is_self_contained(line), "{line}");
         }
-        for line in [
-            "ETCD_NAME=a",
-            "name: a",
-            "[Service]",
-            "KEY=\"a",
-            "KEY=a\\",
-            "a\rb",
-        ] {
+        for line in ["ETCD_NAME=a", "name: a", "[Service]", "KEY=\"a", "KEY=a\\", "a\rb"] {
             assert!(!is_self_contained(line), "{line}");
         }
     }

@@ -82,9 +82,7 @@ impl LogFilter {
             return self.allow(value);
         }
         // A diagnosis needs the paths, addresses and numbers in a log.
-        let is_number = value
-            .chars()
-            .all(|c| c.is_ascii_digit() || ".:".contains(c));
+        let is_number = value.chars().all(|c| c.is_ascii_digit() || ".:".contains(c));
         let is_endpoint = value.contains("://") && value.matches('/').count() == 2;
         if is_number || value.starts_with('/') || is_endpoint && !has_login(value) {
             return;
@@ -100,9 +98,8 @@ impl LogFilter {
     pub fn redact(&self, line: &str) -> String {
         let mut line = without_logins(&without_assigned_values(line));
         let found = self.values.iter().filter(|value| line.contains(*value));
-        let mut found: Vec<_> = found
-            .filter(|value| !self.public.iter().any(|text| text.contains(*value)))
-            .collect();
+        let mut found: Vec<_> =
+            found.filter(|value| !self.public.iter().any(|text| text.contains(*value))).collect();
         // One value may contain another.
         found.sort_by_key(|value| Reverse(value.len()));
         for value in found {
@@ -121,11 +118,7 @@ fn without_assigned_values(line: &str) -> String {
             continue;
         }
         let rest = &line[start..];
-        let length = if start > json_start {
-            string_length(rest)
-        } else {
-            rest.len()
-        };
+        let length = if start > json_start { string_length(rest) } else { rest.len() };
         if length > 0 {
             redacted.extend([&line[at..start], MASK]);
             at = start + length;
@@ -192,10 +185,7 @@ mod tests {
     /// What must be hidden is between `<` and `>`.
     fn check(filter: &LogFilter, marked: &str) {
         let shown: Vec<_> = marked.split(['<', '>']).step_by(2).collect();
-        assert_eq!(
-            filter.redact(&marked.replace(['<', '>'], "")),
-            shown.join(MASK)
-        );
+        assert_eq!(filter.redact(&marked.replace(['<', '>'], "")), shown.join(MASK));
     }
 
     #[test]
@@ -224,10 +214,7 @@ mod tests {
         filter.learn("A='plum tree 1'\nB=root:plum-tree-2\nNODE=member-one\nETCD_NAME=member-one\nIP=10.0.0.12\nD=/var/lib/etcd");
         filter.learn(r#"{"Env": ["C=plum-tree-3"]}"#);
         filter.learn("- name: E\n  value: \"plum-tree-4\"\n");
-        check(
-            &filter,
-            "<plum tree 1>, <plum-tree-2>, <plum-tree-3> or <plum-tree-4> is wrong",
-        );
+        check(&filter, "<plum tree 1>, <plum-tree-2>, <plum-tree-3> or <plum-tree-4> is wrong");
         check(&filter, "member-one at 10.0.0.12 can't open /var/lib/etcd");
     }
 }

@@ -15,12 +15,8 @@ use crate::{CONFIG_FILE, flag_of, flags};
 pub const MASK: &str = "********";
 
 /// Whoever has these can log in to the discovery service, or join a cluster that is forming.
-const SECRET_FLAGS: [&str; 4] = [
-    "discovery",
-    "discovery-password",
-    "discovery-token",
-    "discovery-user",
-];
+const SECRET_FLAGS: [&str; 4] =
+    ["discovery", "discovery-password", "discovery-token", "discovery-user"];
 
 /// Whether a setting's value may leave its host.
 pub fn is_public(flag: &str, value: &str) -> bool {
@@ -47,9 +43,7 @@ const fn is_name_char(c: char) -> bool {
 /// Whether a name is written like an environment variable's.
 fn is_variable(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_uppercase() || c == '_')
-        && name
-            .chars()
-            .all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_')
+        && name.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_')
 }
 
 /// The name before each `=` in a text, and the offset after that `=`.

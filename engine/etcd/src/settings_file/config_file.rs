@@ -61,10 +61,7 @@ fn setting(flag: &str, value: &Node, whole: Result<Range<usize>, &'static str>) 
         value_slot: value.style().map(|style| Slot {
             at: value.at.clone(),
             prefix: String::new(),
-            style: Style::Yaml(ValueStyle {
-                is_text: KeyType::of(flag).is_text(),
-                ..style
-            }),
+            style: Style::Yaml(ValueStyle { is_text: KeyType::of(flag).is_text(), ..style }),
         }),
         whole,
     })
@@ -83,15 +80,10 @@ pub(super) fn add(text: &str, flag: &str, value: &str) -> Result<Addition, Probl
     };
     match root.get(name) {
         Some(node) if matches!(node.data, Data::Map(_)) => add_entry(text, node, &entry),
-        Some(node) if node.is_shared || root.is_flow => Err(Problem::new(
-            node.at.start,
-            format!("`{name}` can't be changed safely"),
-        )),
-        Some(node) => Ok(Addition::line_after(
-            text,
-            node.at.start,
-            &format!("  {entry}"),
-        )),
+        Some(node) if node.is_shared || root.is_flow => {
+            Err(Problem::new(node.at.start, format!("`{name}` can't be changed safely")))
+        }
+        Some(node) => Ok(Addition::line_after(text, node.at.start, &format!("  {entry}"))),
         None if root.is_flow => {
             let name = quoted(&root, name);
             add_entry(text, &root, &format!("{name}: {{{entry}}}"))

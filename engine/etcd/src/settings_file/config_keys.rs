@@ -26,11 +26,7 @@ pub(super) const IN_SECTIONS: [(&str, &str, &str); 20] = [
     ("peer-cert-allowed-hostname", PEER, "allowed-hostname"),
     ("peer-trusted-ca-file", PEER, "trusted-ca-file"),
     ("peer-auto-tls", PEER, "auto-tls"),
-    (
-        "peer-skip-client-san-verification",
-        PEER,
-        "skip-client-san-verification",
-    ),
+    ("peer-skip-client-san-verification", PEER, "skip-client-san-verification"),
     ("socket-reuse-port", SOCKET, "reuse-port"),
     ("socket-reuse-address", SOCKET, "reuse-address"),
 ];
@@ -147,10 +143,7 @@ impl KeyType {
             || matches!(name, "election-timeout" | "heartbeat-interval")
         {
             Self::Number
-        } else if ["-duration", "-interval", "-time", "-timeout"]
-            .iter()
-            .any(is_duration)
-        {
+        } else if ["-duration", "-interval", "-time", "-timeout"].iter().any(is_duration) {
             Self::Duration
         } else {
             Self::Text
@@ -170,9 +163,7 @@ impl KeyType {
             Self::Duration if !is_number => "nanoseconds, such as 5000000000 for 5s",
             _ => return Ok(()),
         };
-        Err(format!(
-            "etcd expects {expected} for `{flag}` in this file, not `{value}`"
-        ))
+        Err(format!("etcd expects {expected} for `{flag}` in this file, not `{value}`"))
     }
 }
 

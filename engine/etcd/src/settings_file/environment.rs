@@ -42,9 +42,7 @@ pub(super) fn written(text: &str) -> Vec<Written> {
 
 pub(super) fn add(text: &str, flag: &str, value: &str) -> Addition {
     let own = variables(text).filter(|variable| flag_of(variable.name).is_some());
-    let last = own
-        .last()
-        .map_or(text.len(), |variable| variable.value_at.end);
+    let last = own.last().map_or(text.len(), |variable| variable.value_at.end);
     let line = format!("{}={}", variable_of(flag), quote(value));
     Addition::line_after(text, last, &line)
 }

@@ -35,12 +35,7 @@ pub(super) fn etcd_container(pod: &Node) -> Result<&Node, Problem> {
     let is_named = |container: &&Node| container.get("name").and_then(Node::text) == Some("etcd");
     let found = containers.iter().find(runs_etcd);
     let found = found.or_else(|| containers.iter().find(is_named));
-    found.ok_or_else(|| {
-        Problem::new(
-            pod.at.start,
-            "this manifest has no container that runs etcd",
-        )
-    })
+    found.ok_or_else(|| Problem::new(pod.at.start, "this manifest has no container that runs etcd"))
 }
 
 /// The words of `command` and `args`.
@@ -96,19 +91,13 @@ pub(super) fn written(text: &str) -> Result<Vec<Written>, Problem> {
 }
 
 fn slot(node: &Node, prefix: &str) -> Result<Slot, &'static str> {
-    if node
-        .text()
-        .is_some_and(|text| text.contains(REFERENCE_START))
-    {
+    if node.text().is_some_and(|text| text.contains(REFERENCE_START)) {
         return Err("it refers to a variable of the container");
     }
     Ok(Slot {
         at: node.at.clone(),
         prefix: prefix.to_owned(),
-        style: Style::Yaml(ValueStyle {
-            is_text: true,
-            ..node.style()?
-        }),
+        style: Style::Yaml(ValueStyle { is_text: true, ..node.style()? }),
     })
 }
 
@@ -150,9 +139,7 @@ fn check_command(arguments: &[Argument<'_>]) -> Result<(), Problem> {
 
 pub(super) fn check_value(value: &str) -> Result<(), String> {
     if value.contains(REFERENCE_START) {
-        return Err(format!(
-            "Kubernetes would replace `{REFERENCE_START}` in `{value}`"
-        ));
+        return Err(format!("Kubernetes would replace `{REFERENCE_START}` in `{value}`"));
     }
     Ok(())
 }
@@ -168,10 +155,7 @@ pub(super) fn add(text: &str, flag: &str, value: &str) -> Result<Addition, Probl
     };
     let last = arguments.last();
     let last = last.ok_or_else(|| failed("the container has no `command`"))?;
-    let style = ValueStyle {
-        is_text: true,
-        ..last.node().style().map_err(failed)?
-    };
+    let style = ValueStyle { is_text: true, ..last.node().style().map_err(failed)? };
     let mut item = style.write(&format!("--{flag}={value}"));
     if !last.list.is_flow {
         item = format!("- {item}");

@@ -68,11 +68,7 @@ impl std::error::Error for SettingsError {}
 
 impl SettingsFile {
     pub fn new(path: impl Into<String>, format: Format, text: impl Into<String>) -> Self {
-        Self {
-            path: path.into(),
-            format,
-            text: text.into(),
-        }
+        Self { path: path.into(), format, text: text.into() }
     }
 
     /// The flags that the file sets. The source of each is a line, such as `/etc/etcd.env:3`.
@@ -84,9 +80,7 @@ impl SettingsFile {
     pub fn settings(&self) -> Result<Settings, SettingsError> {
         let written = self.written()?;
         // If a setting is repeated, the last one is used, even if it has no value.
-        let used = written
-            .iter()
-            .filter(|written| written.kind != Kind::Argument);
+        let used = written.iter().filter(|written| written.kind != Kind::Argument);
         let used: BTreeMap<_, _> = used.map(|written| (&written.flag, written)).collect();
         let mut settings = Settings::default();
         for (flag, written) in used {
@@ -166,11 +160,7 @@ impl SettingsFile {
             reason: error.reason.replace(" etcd", &format!(" {program}")),
             ..error
         })?;
-        Ok(Self::new(
-            &self.path,
-            self.format,
-            edited.text.replace(&alias, program),
-        ))
+        Ok(Self::new(&self.path, self.format, edited.text.replace(&alias, program)))
     }
 
     fn with_replaced(&self, at: Range<usize>, text: &str) -> Self {
@@ -190,14 +180,12 @@ impl SettingsFile {
 
     /// Whether the file's command line has this flag.
     pub(crate) fn has_flag(&self, flag: &str) -> bool {
-        self.last(flag)
-            .is_some_and(|written| written.kind == Kind::Flag)
+        self.last(flag).is_some_and(|written| written.kind == Kind::Flag)
     }
 
     /// Whether the file sets a flag in another way than on its command line.
     pub(crate) fn has_variable(&self, flag: &str) -> bool {
-        self.last(flag)
-            .is_some_and(|written| written.kind != Kind::Flag)
+        self.last(flag).is_some_and(|written| written.kind != Kind::Flag)
     }
 
     /// The line that sets a flag.
@@ -244,9 +232,7 @@ impl SettingsFile {
         let checked = if flag.is_empty() || !flag.chars().all(is_flag_char) {
             Err(format!("`{flag}` isn't the name of a flag"))
         } else if value.chars().any(char::is_control) {
-            Err(format!(
-                "the new value of `{flag}` has a line break or another control character"
-            ))
+            Err(format!("the new value of `{flag}` has a line break or another control character"))
         } else {
             match self.format {
                 Format::Environment | Format::Unit => Ok(()),
@@ -288,10 +274,7 @@ impl SettingsFile {
     }
 
     fn error(&self, problem: Problem) -> SettingsError {
-        SettingsError {
-            place: self.place(problem.at),
-            reason: problem.reason,
-        }
+        SettingsError { place: self.place(problem.at), reason: problem.reason }
     }
 
     fn place(&self, at: usize) -> String {

@@ -74,9 +74,7 @@ impl StaticPod {
             let host = host.trim_end_matches('/');
             Some((mount.len(), format!("{host}{}", rest_of(mount)?)))
         });
-        found
-            .max_by_key(|(length, _)| *length)
-            .map(|(_, path)| path)
+        found.max_by_key(|(length, _)| *length).map(|(_, path)| path)
     }
 }
 
@@ -171,16 +169,14 @@ impl SettingsFile {
     pub fn with_directory(&self, old: &str, new: &str) -> Self {
         let is_separator = |c: char| c.is_whitespace() || "=\"',[]{}".contains(c);
         let words =
-            self.text
-                .split_inclusive(is_separator)
-                .map(|word| match word.strip_prefix(old) {
-                    Some(rest)
-                        if rest.is_empty() || rest.starts_with(|c| c == '/' || is_separator(c)) =>
-                    {
-                        format!("{new}{rest}")
-                    }
-                    _ => word.to_owned(),
-                });
+            self.text.split_inclusive(is_separator).map(|word| match word.strip_prefix(old) {
+                Some(rest)
+                    if rest.is_empty() || rest.starts_with(|c| c == '/' || is_separator(c)) =>
+                {
+                    format!("{new}{rest}")
+                }
+                _ => word.to_owned(),
+            });
         self.with_replaced(0..self.text.len(), &words.collect::<String>())
     }
 

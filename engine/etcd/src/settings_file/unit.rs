@@ -90,9 +90,7 @@ impl Line<'_> {
             return Err("systemd fills in a part of it");
         }
         let written = &text[word.at.clone()];
-        let equals = written
-            .find('=')
-            .filter(|_| Quotes::of(written) == Quotes::None);
+        let equals = written.find('=').filter(|_| Quotes::of(written) == Quotes::None);
         Ok(match equals {
             Some(equals) => {
                 let at = word.at.start + equals + 1..word.at.end;
@@ -112,11 +110,7 @@ impl Line<'_> {
             is_part: text[..at.start].ends_with('='),
             has_variables: self.starts_program(),
         };
-        Slot {
-            at,
-            prefix,
-            style: Style::UnitWord(style),
-        }
+        Slot { at, prefix, style: Style::UnitWord(style) }
     }
 }
 
@@ -158,9 +152,7 @@ fn flags_of(text: &str, line: &Line<'_>) -> Vec<Written> {
             let value = &line.words[last];
             let slot = line.slot_at(text, value.at.clone(), String::new());
             let is_fixed = !value.has_reference;
-            is_fixed
-                .then_some(slot)
-                .ok_or("systemd fills in a part of it")
+            is_fixed.then_some(slot).ok_or("systemd fills in a part of it")
         } else {
             line.slot(text, word)
         };
@@ -207,16 +199,9 @@ pub(super) fn add(text: &str, flag: &str, value: &str) -> Result<Addition, Probl
     let previous = command.words.iter().rev().nth(1);
     let gap = previous.map(|previous| &text[previous.at.end..last.at.start]);
     let gap = gap.filter(|gap| !has_comment(gap)).unwrap_or(" ");
-    let style = WordStyle {
-        quotes: Quotes::None,
-        is_part: false,
-        has_variables: true,
-    };
+    let style = WordStyle { quotes: Quotes::None, is_part: false, has_variables: true };
     let word = style.write(&format!("--{flag}={value}"));
-    Ok(Addition {
-        at: last.at.end,
-        text: format!("{gap}{word}"),
-    })
+    Ok(Addition { at: last.at.end, text: format!("{gap}{word}") })
 }
 
 /// The lines of `[Service]`.
@@ -236,17 +221,9 @@ fn lines(text: &str) -> Vec<Line<'_>> {
         let name_end = start + name.len() + 1;
         let name = name.trim();
         let (words, end) = words(text, name_end, name == "ExecStart");
-        let words = if name == "ExecStart" {
-            etcd_words(text, words)
-        } else {
-            words
-        };
+        let words = if name == "ExecStart" { etcd_words(text, words) } else { words };
         at = at.max(end);
-        found.push(Line {
-            name,
-            at: start..end,
-            words,
-        });
+        found.push(Line { name, at: start..end, words });
     }
     found
 }
@@ -259,9 +236,7 @@ fn etcd_words(text: &str, mut words: Vec<Word>) -> Vec<Word> {
         return words.split_off(at);
     }
     let script = script_position(&texts).and_then(|at| words.get(at));
-    script
-        .and_then(|script| script_words(text, script))
-        .unwrap_or(words)
+    script.and_then(|script| script_words(text, script)).unwrap_or(words)
 }
 
 /// The words with which a shell's script calls etcd. None unless each of them is simple enough that
@@ -286,9 +261,7 @@ fn script_words(text: &str, script: &Word) -> Option<Vec<Word>> {
         Some(&command[etcd_position(&texts)?..])
     })?;
     let is_argument = |at: &&Range<usize>| {
-        !text[(*at).clone()]
-            .trim_start_matches(['1', '2'])
-            .starts_with(['>', ';', '&', '|'])
+        !text[(*at).clone()].trim_start_matches(['1', '2']).starts_with(['>', ';', '&', '|'])
     };
     let words = call.iter().take_while(is_argument);
     words.map(|at| script_word(text, at.clone())).collect()
@@ -297,13 +270,9 @@ fn script_words(text: &str, script: &Word) -> Option<Vec<Word>> {
 fn script_word(text: &str, at: Range<usize>) -> Option<Word> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@+[]".contains(c);
     let written = &text[at.clone()];
-    let is_balanced = ['"', '\'']
-        .iter()
-        .all(|q| written.matches(*q).count().is_multiple_of(2));
-    let is_simple = written
-        .replace("${", "")
-        .chars()
-        .all(|c| is_plain(c) || "$}%\"'\\".contains(c));
+    let is_balanced = ['"', '\''].iter().all(|q| written.matches(*q).count().is_multiple_of(2));
+    let is_simple =
+        written.replace("${", "").chars().all(|c| is_plain(c) || "$}%\"'\\".contains(c));
     (is_balanced && is_simple).then(|| Word {
         at,
         text: written.to_owned(),
@@ -341,11 +310,7 @@ fn words(text: &str, start: usize, has_variables: bool) -> (Vec<Word>, usize) {
 }
 
 fn read_word(text: &str, start: usize, has_variables: bool) -> Word {
-    let mut word = Word {
-        at: start..start,
-        text: String::new(),
-        has_reference: false,
-    };
+    let mut word = Word { at: start..start, text: String::new(), has_reference: false };
     let mut quote = None;
     while let Some(c) = text[word.at.end..].chars().next() {
         let mut end = word.at.end + c.len_utf8();

@@ -6,23 +6,14 @@ use super::config_keys::KeyType;
 const WORDS: [(&str, &[&str]); 4] = [
     ("auto-compaction-mode", &["periodic", "revision"]),
     ("log-format", &["json", "console"]),
-    (
-        "log-level",
-        &["debug", "info", "warn", "error", "panic", "fatal"],
-    ),
+    ("log-level", &["debug", "info", "warn", "error", "panic", "fatal"]),
     ("metrics", &["basic", "extensive"]),
 ];
 
 /// The nanoseconds in a duration as Go writes it, such as `1m30s`.
 fn nanoseconds(mut text: &str) -> Option<u64> {
-    const UNITS: [(&str, f64); 6] = [
-        ("ns", 1.0),
-        ("us", 1e3),
-        ("ms", 1e6),
-        ("s", 1e9),
-        ("m", 6e10),
-        ("h", 3.6e12),
-    ];
+    const UNITS: [(&str, f64); 6] =
+        [("ns", 1.0), ("us", 1e3), ("ms", 1e6), ("s", 1e9), ("m", 6e10), ("h", 3.6e12)];
     let mut sum = 0.0;
     loop {
         let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
@@ -50,9 +41,8 @@ pub fn value_text(flag: &str, value: &str, in_config_file: bool) -> String {
 /// # Errors
 /// What the flag takes instead, on a command line.
 pub fn check_value(flag: &str, value: &str) -> Result<(), String> {
-    if let Some((_, words)) = WORDS
-        .iter()
-        .find(|(known, words)| *known == flag && !words.contains(&value))
+    if let Some((_, words)) =
+        WORDS.iter().find(|(known, words)| *known == flag && !words.contains(&value))
     {
         return Err(format!("one of {}", words.join(", ")));
     }

@@ -52,9 +52,7 @@ impl Node {
         };
         let (merged, own): (Vec<_>, Vec<_>) =
             own.iter().partition(|(key, _)| key.text() == Some("<<"));
-        let own = own
-            .iter()
-            .filter_map(|(key, value)| Some((key.text()?, value)));
+        let own = own.iter().filter_map(|(key, value)| Some((key.text()?, value)));
         let mut all: Vec<(&str, &Node)> = own.collect();
         for (_, value) in merged {
             let maps = value.items().iter().chain([value]);
@@ -83,9 +81,7 @@ impl Node {
                 let dash = |at: usize| text[..at].rfind('-').unwrap_or(at);
                 let start = |at| if self.is_flow { at } else { dash(at) };
                 let items = items.iter();
-                items
-                    .map(|item| start(item.at.start)..item.at.end)
-                    .collect()
+                items.map(|item| start(item.at.start)..item.at.end).collect()
             }
             Data::Scalar(..) | Data::Empty => Vec::new(),
         }
@@ -111,10 +107,7 @@ impl Node {
         let between = between.map(|previous| &text[previous.end..last.start]);
         let is_plain = |gap: &&str| gap.trim() == ",";
         let separator = between.filter(is_plain).unwrap_or(", ");
-        Ok(Addition {
-            at: last.end,
-            text: format!("{separator}{element}"),
-        })
+        Ok(Addition { at: last.end, text: format!("{separator}{element}") })
     }
 
     /// What to delete to remove some adjacent items or entries.
@@ -132,13 +125,11 @@ impl Node {
             indentation(text, start)?;
             return Ok(whole_lines(text, &(start..end)));
         }
-        Ok(
-            match (removed.start.checked_sub(1), elements.get(removed.end)) {
-                (Some(previous), _) => elements[previous].end..end,
-                (None, Some(next)) => start..next.start,
-                (None, None) => start..end,
-            },
-        )
+        Ok(match (removed.start.checked_sub(1), elements.get(removed.end)) {
+            (Some(previous), _) => elements[previous].end..end,
+            (None, Some(next)) => start..next.start,
+            (None, None) => start..end,
+        })
     }
 
     /// What to delete to remove the entry of a key.
@@ -207,7 +198,5 @@ impl Node {
 fn indentation(text: &str, start: usize) -> Result<&str, &'static str> {
     let before = &text[line_start(text, start)..start];
     let is_blank = before.bytes().all(|byte| byte == b' ');
-    is_blank
-        .then_some(before)
-        .ok_or("it shares its line with other text")
+    is_blank.then_some(before).ok_or("it shares its line with other text")
 }

@@ -13,13 +13,8 @@ const MAX_NODES: usize = 100_000;
 
 /// Parses the first document.
 pub(super) fn parse(text: &str) -> Result<Node, Problem> {
-    let mut builder = Builder {
-        text,
-        open: Vec::new(),
-        anchors: HashMap::new(),
-        nodes: 0,
-        root: None,
-    };
+    let mut builder =
+        Builder { text, open: Vec::new(), anchors: HashMap::new(), nodes: 0, root: None };
     for event in Parser::new_from_str(text) {
         let (event, span) = event.map_err(|error| {
             let at = error.marker().byte_offset().unwrap_or(0);
@@ -61,13 +56,7 @@ impl Builder<'_> {
     fn handle(&mut self, event: Event<'_>, span: Span) -> Result<(), Problem> {
         let at = span.byte_range().unwrap_or(0..0);
         match event {
-            Event::Scalar {
-                value: text,
-                style,
-                anchor_id: anchor,
-                tag,
-                ..
-            } => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 let is_empty = style.is_omitted();
                 let written = self.text.get(at.clone()).unwrap_or_default();
                 let written = written.trim_end_matches([' ', '\t', '\r', '\n']);
@@ -77,11 +66,8 @@ impl Builder<'_> {
                     ScalarStyle::DoubleQuoted { .. } => Some(Quotes::Double),
                     _ => None,
                 };
-                let data = if is_empty {
-                    Data::Empty
-                } else {
-                    Data::Scalar(text.into_owned(), quotes)
-                };
+                let data =
+                    if is_empty { Data::Empty } else { Data::Scalar(text.into_owned(), quotes) };
                 let node = Node {
                     at: at.start..at.start + written.len(),
                     data,
@@ -90,18 +76,12 @@ impl Builder<'_> {
                 };
                 self.add(node, anchor)
             }
-            Event::SequenceStart {
-                style,
-                anchor_id: anchor,
-                tag,
-                ..
-            } => self.open(at.start, false, style, tag.is_some(), anchor),
-            Event::MappingStart {
-                style,
-                anchor_id: anchor,
-                tag,
-                ..
-            } => self.open(at.start, true, style, tag.is_some(), anchor),
+            Event::SequenceStart { style, anchor_id: anchor, tag, .. } => {
+                self.open(at.start, false, style, tag.is_some(), anchor)
+            }
+            Event::MappingStart { style, anchor_id: anchor, tag, .. } => {
+                self.open(at.start, true, style, tag.is_some(), anchor)
+            }
             Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.close(at.end),
             Event::Alias { anchor_id: id, .. } => {
                 let node = self.anchors.get(&id).cloned();
@@ -147,20 +127,12 @@ impl Builder<'_> {
         let mut nodes = open.nodes.into_iter();
         let data = if open.is_map {
             let pairs = std::iter::from_fn(|| Some((nodes.next()?, nodes.next()?)));
-            Data::Map(
-                pairs
-                    .map(|pair| place_after_colon(self.text, pair))
-                    .collect(),
-            )
+            Data::Map(pairs.map(|pair| place_after_colon(self.text, pair)).collect())
         } else {
             Data::List(nodes.collect())
         };
-        let node = Node {
-            at: open.start..end,
-            data,
-            is_flow: open.is_flow,
-            is_shared: open.is_tagged,
-        };
+        let node =
+            Node { at: open.start..end, data, is_flow: open.is_flow, is_shared: open.is_tagged };
         self.add(node, open.anchor)
     }
 

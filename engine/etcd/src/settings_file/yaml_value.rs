@@ -21,11 +21,7 @@ pub(super) struct ValueStyle {
 impl ValueStyle {
     pub(super) fn write(self, value: &str) -> String {
         if self.is_list {
-            let item = ValueStyle {
-                is_list: false,
-                is_flow: true,
-                ..self
-            };
+            let item = ValueStyle { is_list: false, is_flow: true, ..self };
             let items: Vec<_> = value.split(',').map(|value| item.write(value)).collect();
             return format!("[{}]", items.join(", "));
         }
@@ -35,24 +31,12 @@ impl ValueStyle {
             // JSON's strings are also YAML's.
             Quotes::None | Quotes::Double => serde_json::Value::from(value).to_string(),
         };
-        if self.follows_colon {
-            format!(" {written}")
-        } else {
-            written
-        }
+        if self.follows_colon { format!(" {written}") } else { written }
     }
 
     fn can_be_plain(self, value: &str) -> bool {
-        let keeps_type = if is_typed(value) {
-            !self.is_text
-        } else {
-            !has_other_type(value)
-        };
-        let document = if self.is_flow {
-            format!("[{value}]")
-        } else {
-            format!("- {value}")
-        };
+        let keeps_type = if is_typed(value) { !self.is_text } else { !has_other_type(value) };
+        let document = if self.is_flow { format!("[{value}]") } else { format!("- {value}") };
         let is_plain = |node: &Node| matches!(&node.data, Data::Scalar(text, Some(Quotes::None)) if text == value);
         keeps_type
             && parse(&document)
@@ -68,9 +52,8 @@ fn is_typed(value: &str) -> bool {
 
 /// Whether YAML 1.1 reads a plain value as something else than this text.
 fn has_other_type(value: &str) -> bool {
-    const WORDS: [&str; 12] = [
-        "", "~", "null", "true", "false", "yes", "no", "on", "off", "y", "n", "=",
-    ];
+    const WORDS: [&str; 12] =
+        ["", "~", "null", "true", "false", "yes", "no", "on", "off", "y", "n", "="];
     let lower = value.to_ascii_lowercase();
     let number = lower.trim_start_matches(['+', '-', '.']).replace('_', "");
     let is_date = |text: &str| {
@@ -79,8 +62,6 @@ fn has_other_type(value: &str) -> bool {
     };
     WORDS.contains(&lower.as_str())
         || number.parse::<f64>().is_ok()
-        || ["0x", "0o", "0b"]
-            .iter()
-            .any(|prefix| number.starts_with(prefix))
+        || ["0x", "0o", "0b"].iter().any(|prefix| number.starts_with(prefix))
         || is_date(&number)
 }

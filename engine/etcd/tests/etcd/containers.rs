@@ -13,14 +13,8 @@ fn host_with(files: &[(&str, &str)]) -> References {
         |options| json!([{"Driver": "local", "Mountpoint": "/volumes/_data", "Options": options}]);
     for engine in ["docker", "podman"] {
         let objects = [
-            (
-                Reference::Image(engine.into(), "etcd:3".into()),
-                image.clone(),
-            ),
-            (
-                Reference::Volume(engine.into(), "plain".into()),
-                volume(Value::Null),
-            ),
+            (Reference::Image(engine.into(), "etcd:3".into()), image.clone()),
+            (Reference::Volume(engine.into(), "plain".into()), volume(Value::Null)),
             (
                 Reference::Volume(engine.into(), "bound".into()),
                 volume(json!({"o": "bind", "device": "/disk"})),
@@ -30,14 +24,10 @@ fn host_with(files: &[(&str, &str)]) -> References {
                 volume(json!({"type": "nfs", "device": ":/export"})),
             ),
         ];
-        host.texts
-            .extend(objects.map(|(name, json)| (name, json.to_string())));
+        host.texts.extend(objects.map(|(name, json)| (name, json.to_string())));
     }
-    host.texts.extend(
-        files
-            .iter()
-            .map(|(path, text)| (Reference::File((*path).into()), (*text).into())),
-    );
+    host.texts
+        .extend(files.iter().map(|(path, text)| (Reference::File((*path).into()), (*text).into())));
     host
 }
 
@@ -56,25 +46,16 @@ fn member(definition: &ContainerDefinition, host: &mut References) -> String {
 #[test]
 fn reads_the_container_that_a_unit_creates() {
     let mut host = host_with(&[
-        (
-            "/etc/etcd.env",
-            "# ETCD_NAME=no\nETCD_NAME=filed\nETCD_DATA_DIR=/d\n",
-        ),
+        ("/etc/etcd.env", "# ETCD_NAME=no\nETCD_NAME=filed\nETCD_DATA_DIR=/d\n"),
         ("/etc/vars", "export DISK='/srv'\n"),
-        (
-            "/srv/etcd.yml",
-            "name: configured\ndata-dir: /d/member one\n",
-        ),
+        ("/srv/etcd.yml", "name: configured\ndata-dir: /d/member one\n"),
         (
             "/opt/start",
             "#!/bin/sh\n# don't edit\n. /etc/vars\ndocker rm -f e\nexec docker run --name e \\\n -v \"$DISK:/d\" etcd:3 etcd \"$@\"\n",
         ),
     ]);
     for (command, expected) in [
-        (
-            "docker run -dit --rm --name=%N -v/srv:/work etcd:3",
-            "default /srv/default.etcd",
-        ),
+        ("docker run -dit --rm --name=%N -v/srv:/work etcd:3", "default /srv/default.etcd"),
         (
             "podman run --name e -e ETCD_NAME=%H --env-file /etc/etcd.env -v plain:/d:Z etcd:3",
             "host1 /volumes/_data",
@@ -92,27 +73,12 @@ fn reads_the_container_that_a_unit_creates() {
             "configured /srv/member one",
         ),
         ("/opt/start --name passed --data-dir /d", "passed /srv"),
-        (
-            "docker run --name e -v /srv:/d etcd:3 etcd --data-dir /d2",
-            "/d2 isn't on a volume",
-        ),
-        (
-            "docker run --name e -v nfs:/work etcd:3",
-            "only mounted while the container runs",
-        ),
+        ("docker run --name e -v /srv:/d etcd:3 etcd --data-dir /d2", "/d2 isn't on a volume"),
+        ("docker run --name e -v nfs:/work etcd:3", "only mounted while the container runs"),
         ("docker run --name e -v /work etcd:3", "new at each start"),
-        (
-            "docker run --name e -v /srv:/work --tmpfs /work/default.etcd etcd:3",
-            "in memory",
-        ),
-        (
-            "docker run --name e --env-file /gone etcd:3",
-            "/gone can't be read",
-        ),
-        (
-            "/bin/sh -c 'docker run --name e -v $(pwd):/work etcd:3'",
-            "computes the option",
-        ),
+        ("docker run --name e -v /srv:/work --tmpfs /work/default.etcd etcd:3", "in memory"),
+        ("docker run --name e --env-file /gone etcd:3", "/gone can't be read"),
+        ("/bin/sh -c 'docker run --name e -v $(pwd):/work etcd:3'", "computes the option"),
         ("docker run -v /srv:/work etcd:3", "no fixed `--name`"),
     ] {
         let unit = format!(
@@ -156,28 +122,16 @@ fn tells_members_from_other_containers() {
             json!({"Image": "mine/etcd:1", "Cmd": ["/start"]}),
             Some("a script in its image starts etcd, and `ETCD_DATA_DIR` isn't set"),
         ),
-        (
-            json!({"Image": "etcd:3", "Cmd": ["etcd", "grpc-proxy", "start"]}),
-            None,
-        ),
-        (
-            json!({"Image": "etcd:3", "Cmd": ["sh", "-c", "etcdctl snapshot save /etcd"]}),
-            None,
-        ),
-        (
-            json!({"Image": "etcd-browser", "Cmd": ["serve", "--host", "etcd"]}),
-            None,
-        ),
+        (json!({"Image": "etcd:3", "Cmd": ["etcd", "grpc-proxy", "start"]}), None),
+        (json!({"Image": "etcd:3", "Cmd": ["sh", "-c", "etcdctl snapshot save /etcd"]}), None),
+        (json!({"Image": "etcd-browser", "Cmd": ["serve", "--host", "etcd"]}), None),
     ] {
         let output = json!([{"Config": config, "Mounts": [{"Type": "bind", "Source": "/srv", "Destination": "/bitnami/etcd"}]}]);
         let mut host = host_with(&[]);
         let found = InspectedContainer::read_all("docker", &output.to_string(), &mut host).unwrap();
         let definition = &found[0].definition;
         assert_eq!(
-            definition
-                .runs_etcd()
-                .then(|| member(definition, &mut host))
-                .as_deref(),
+            definition.runs_etcd().then(|| member(definition, &mut host)).as_deref(),
             expected,
             "{config}"
         );
@@ -186,11 +140,8 @@ fn tells_members_from_other_containers() {
 
 #[test]
 fn reads_the_file_that_bitnamis_scripts_pass_to_etcd() {
-    let mounts = [
-        ("/srv/conf", "/opt/bitnami/etcd/conf"),
-        ("/srv/disk", "/disk"),
-    ]
-    .map(|(source, target)| json!({"Type": "bind", "Source": source, "Destination": target}));
+    let mounts = [("/srv/conf", "/opt/bitnami/etcd/conf"), ("/srv/disk", "/disk")]
+        .map(|(source, target)| json!({"Type": "bind", "Source": source, "Destination": target}));
     let output =
         json!([{"Config": {"Cmd": ["/opt/bitnami/scripts/etcd/run.sh"]}, "Mounts": mounts}]);
     for (files, expected) in [
@@ -208,59 +159,24 @@ fn reads_the_file_that_bitnamis_scripts_pass_to_etcd() {
 
 #[test]
 fn finds_the_project_that_a_unit_starts() {
-    let project = ComposeProject {
-        name: "app".into(),
-        dir: "/srv/app".into(),
-    };
+    let project = ComposeProject { name: "app".into(), dir: "/srv/app".into() };
     for (dir, commands, starts) in [
         ("/srv/app/", "/usr/bin/docker compose up", true),
-        (
-            "!/srv/app",
-            "docker-compose up -d --remove-orphans etcd",
-            true,
-        ),
+        ("!/srv/app", "docker-compose up -d --remove-orphans etcd", true),
         ("", "docker compose -f /srv/app/compose.yaml up", true),
         ("/srv", "docker compose --file=app/compose.yaml up", true),
-        (
-            "",
-            "docker compose --project-directory /srv/app -f /etc/app.yaml up",
-            true,
-        ),
+        ("", "docker compose --project-directory /srv/app -f /etc/app.yaml up", true),
         ("/etc", "podman-compose -p app up", true),
-        (
-            "",
-            "/bin/sh -c cd /srv/app && docker compose pull && docker compose up",
-            true,
-        ),
-        (
-            "",
-            "/srv/app/run\n#!/bin/sh\ncd \"$(dirname \"$0\")\"\nexec $COMPOSE \\\n up",
-            true,
-        ),
+        ("", "/bin/sh -c cd /srv/app && docker compose pull && docker compose up", true),
+        ("", "/srv/app/run\n#!/bin/sh\ncd \"$(dirname \"$0\")\"\nexec $COMPOSE \\\n up", true),
         ("/srv/app", "docker compose -p other up", false),
-        (
-            "/srv/app",
-            "docker compose -f /srv/other/compose.yaml up",
-            false,
-        ),
-        (
-            "/srv/app",
-            "/bin/sh -c cd /srv/other; docker compose up",
-            false,
-        ),
+        ("/srv/app", "docker compose -f /srv/other/compose.yaml up", false),
+        ("/srv/app", "/bin/sh -c cd /srv/other; docker compose up", false),
         ("/srv/app", "docker compose exec etcd etcdctl defrag", false),
-        (
-            "/srv/app",
-            "/bin/job\n# docker compose up\nip link set eth0 up",
-            false,
-        ),
+        ("/srv/app", "/bin/job\n# docker compose up\nip link set eth0 up", false),
     ] {
         let unit = ComposeUnit::read(&format!("app.service\n0\n{dir}\n\n{commands}\n"));
-        assert_eq!(
-            unit.is_some_and(|unit| unit.starts(&project)),
-            starts,
-            "{commands}"
-        );
+        assert_eq!(unit.is_some_and(|unit| unit.starts(&project)), starts, "{commands}");
     }
     let text = "app.service\n7\n/srv/app\n\ndocker compose up --exit-code-from=web\ndocker compose down -v\n";
     let unit = ComposeUnit::read(text).unwrap();

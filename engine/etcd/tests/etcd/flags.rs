@@ -55,11 +55,7 @@ fn table_matches_each_minor_version() {
         }
         let help = run(&etcd, &["--help"]);
         for flag in table {
-            assert_ne!(
-                FlagClass::of(&flag),
-                FlagClass::Unknown,
-                "{version} --{flag}"
-            );
+            assert_ne!(FlagClass::of(&flag), FlagClass::Unknown, "{version} --{flag}");
             if let Some(default) = flags::default_of(&flag) {
                 let line = format!("--{flag} '{default}'");
                 assert!(help.contains(&line), "{version}: {line}");
@@ -78,10 +74,7 @@ fn configuration_file_has_the_keys_and_types_that_etcd_expects() {
     let mut seen = BTreeSet::new();
     for version in VERSIONS {
         let etcd = etcd(version);
-        for flag in flags_of(version)
-            .into_iter()
-            .filter(|flag| seen.insert(*flag))
-        {
+        for flag in flags_of(version).into_iter().filter(|flag| seen.insert(*flag)) {
             let edited = file.set(flag, "5").or_else(|_| file.set(flag, "true"));
             let text = match &edited {
                 Ok(edited) => edited.text.trim_end(),
@@ -92,11 +85,7 @@ fn configuration_file_has_the_keys_and_types_that_etcd_expects() {
             std::fs::write(&path, format!("{key}: {{x: 1}}\n")).unwrap();
             let answer = run(&etcd, &["--config-file", path.to_str().unwrap()]);
             let found = answer.split_once(" of type ").map(|(_, found)| found);
-            assert_eq!(
-                found.is_some(),
-                edited.is_ok(),
-                "{version} {flag}: {answer}"
-            );
+            assert_eq!(found.is_some(), edited.is_ok(), "{version} {flag}: {answer}");
             let expected = match found.map(|found| found.split(['"', ' ']).next().unwrap()) {
                 None => continue,
                 Some("[]string" | "[]string.") => "[\"5\"]",
@@ -124,10 +113,7 @@ fn a_flag_and_its_variable_together_stop_etcd() {
         command.env(variable_of("max-wals"), "");
         let out = command.output().unwrap();
         let answer = String::from_utf8_lossy(&out.stderr);
-        assert!(
-            answer.contains("conflicting environment variable"),
-            "{version}: {answer}"
-        );
+        assert!(answer.contains("conflicting environment variable"), "{version}: {answer}");
     }
 }
 
@@ -174,9 +160,7 @@ fn etcd_reads_the_values_that_were_written_to_its_configuration_file() {
         for value in VALUES {
             let file = SettingsFile::new("", Format::ConfigFile, text);
             // Without this member in the initial cluster, etcd never starts.
-            let file = file
-                .set("initial-cluster", "other=http://localhost:1")
-                .unwrap();
+            let file = file.set("initial-cluster", "other=http://localhost:1").unwrap();
             let edited = file.set("initial-cluster-state", value).unwrap();
             std::fs::write(&path, &edited.text).unwrap();
             let answer = run(&etcd, &["--config-file", path.to_str().unwrap()]);
@@ -185,12 +169,7 @@ fn etcd_reads_the_values_that_were_written_to_its_configuration_file() {
                 let error = line.get("error")?.as_str()?.to_owned();
                 serde_json::from_str::<String>(error.strip_prefix("unexpected clusterState ")?).ok()
             });
-            assert_eq!(
-                errors.next_back().as_deref(),
-                Some(value),
-                "{}{answer}",
-                edited.text
-            );
+            assert_eq!(errors.next_back().as_deref(), Some(value), "{}{answer}", edited.text);
         }
     }
 }

@@ -11,78 +11,33 @@ use runbook_etcd::version::Version;
 use runbook_etcd::{Format, SettingsFile, StaticPod, flags, image_version, image_with_version};
 
 const FILES: [(&str, Format, &str); 9] = [
-    (
-        "kubeadm.yaml",
-        Format::Manifest,
-        include_str!("../files/kubeadm.yaml"),
-    ),
-    (
-        "manifest.yaml",
-        Format::Manifest,
-        include_str!("../files/manifest.yaml"),
-    ),
-    (
-        "kubespray.env",
-        Format::Environment,
-        include_str!("../files/kubespray.env"),
-    ),
-    (
-        "debian.env",
-        Format::Environment,
-        include_str!("../files/debian.env"),
-    ),
-    (
-        "debian.service",
-        Format::Unit,
-        include_str!("../files/debian.service"),
-    ),
-    (
-        "kubeasz.service",
-        Format::Unit,
-        include_str!("../files/kubeasz.service"),
-    ),
-    (
-        "drop-in.conf",
-        Format::Unit,
-        include_str!("../files/drop-in.conf"),
-    ),
-    (
-        "config-file.yml",
-        Format::ConfigFile,
-        include_str!("../files/config-file.yml"),
-    ),
-    (
-        "config-file.json",
-        Format::ConfigFile,
-        include_str!("../files/config-file.json"),
-    ),
+    ("kubeadm.yaml", Format::Manifest, include_str!("../files/kubeadm.yaml")),
+    ("manifest.yaml", Format::Manifest, include_str!("../files/manifest.yaml")),
+    ("kubespray.env", Format::Environment, include_str!("../files/kubespray.env")),
+    ("debian.env", Format::Environment, include_str!("../files/debian.env")),
+    ("debian.service", Format::Unit, include_str!("../files/debian.service")),
+    ("kubeasz.service", Format::Unit, include_str!("../files/kubeasz.service")),
+    ("drop-in.conf", Format::Unit, include_str!("../files/drop-in.conf")),
+    ("config-file.yml", Format::ConfigFile, include_str!("../files/config-file.yml")),
+    ("config-file.json", Format::ConfigFile, include_str!("../files/config-file.json")),
 ];
 
 fn file(name: &str) -> SettingsFile {
-    let (_, format, text) = FILES
-        .into_iter()
-        .find(|(known, ..)| *known == name)
-        .unwrap();
+    let (_, format, text) = FILES.into_iter().find(|(known, ..)| *known == name).unwrap();
     SettingsFile::new(name, format, text)
 }
 
 fn values(file: &SettingsFile) -> BTreeMap<String, String> {
     let settings = file.settings().unwrap();
     let values = settings.iter();
-    values
-        .map(|(flag, setting)| (flag.to_owned(), setting.value.clone()))
-        .collect()
+    values.map(|(flag, setting)| (flag.to_owned(), setting.value.clone())).collect()
 }
 
 /// Lines that only one of two texts has.
 fn changed_lines(old: &str, new: &str) -> String {
     let lines = |sign: char, text: &str, other: &str| {
-        let missing = text
-            .lines()
-            .filter(|line| !other.lines().any(|l| l == *line));
-        missing
-            .map(|line| format!("{sign} {line}\n"))
-            .collect::<String>()
+        let missing = text.lines().filter(|line| !other.lines().any(|l| l == *line));
+        missing.map(|line| format!("{sign} {line}\n")).collect::<String>()
     };
     lines('-', old, new) + &lines('+', new, old)
 }
@@ -158,9 +113,7 @@ ExecStart=/opt/etcd --a=1 "--b=x y" --c="m n" '--d=it"s' \
 "#;
     let read = |format, text| {
         let values = values(&SettingsFile::new("", format, text));
-        let lines = values
-            .iter()
-            .map(|(flag, value)| format!("{flag}={value}\n"));
+        let lines = values.iter().map(|(flag, value)| format!("{flag}={value}\n"));
         lines.collect::<String>()
     };
     assert_eq!(
@@ -208,10 +161,7 @@ fn reads_a_pods_image_and_finds_its_files_on_the_host() {
     assert_eq!(pod.on_host(&settings).data_dir("/"), "/srv/etcd/events");
     settings.set("data-dir", "/restored", "");
     let error = pod.check_paths(&settings).unwrap_err();
-    assert_eq!(
-        error.reason,
-        "/restored is only in the pod, not on the host"
-    );
+    assert_eq!(error.reason, "/restored is only in the pod, not on the host");
     assert_eq!(pod.user.as_deref(), Some("1001"));
     for (path, host) in [
         ("/data/events", Some("/srv/etcd/events")),
@@ -222,13 +172,8 @@ fn reads_a_pods_image_and_finds_its_files_on_the_host() {
     ] {
         assert_eq!(pod.host_path(path).as_deref(), host, "{path}");
     }
-    let edited = manifest
-        .set_image("registry.example.com:5000/etcd:3.5.36-0")
-        .unwrap();
-    assert_eq!(
-        edited.text,
-        manifest.text.replace("etcd:3.5.21-0", "etcd:3.5.36-0")
-    );
+    let edited = manifest.set_image("registry.example.com:5000/etcd:3.5.36-0").unwrap();
+    assert_eq!(edited.text, manifest.text.replace("etcd:3.5.21-0", "etcd:3.5.36-0"));
 
     let pod = StaticPod::read(&file("kubeadm.yaml")).unwrap();
     assert_eq!(pod.image, "registry.k8s.io/etcd:3.7.0-0");
@@ -241,23 +186,11 @@ fn reads_a_pods_image_and_finds_its_files_on_the_host() {
 fn images_have_their_version_in_the_tag() {
     let version = Version::new(3, 6, 17);
     for (image, found, wanted) in [
-        (
-            "registry.k8s.io/etcd:3.5.21-1",
-            Some("3.5.21"),
-            Ok("registry.k8s.io/etcd:3.6.17-0"),
-        ),
-        (
-            "r:5000/etcd:v3.5.9",
-            Some("3.5.9"),
-            Ok("r:5000/etcd:v3.6.17"),
-        ),
+        ("registry.k8s.io/etcd:3.5.21-1", Some("3.5.21"), Ok("registry.k8s.io/etcd:3.6.17-0")),
+        ("r:5000/etcd:v3.5.9", Some("3.5.9"), Ok("r:5000/etcd:v3.6.17")),
         ("r:5000/etcd", None, Err("its tag isn't a version")),
         ("etcd:latest", None, Err("its tag isn't a version")),
-        (
-            "etcd:3.5.9@sha256:0a",
-            Some("3.5.9"),
-            Err("it is pinned by its digest"),
-        ),
+        ("etcd:3.5.9@sha256:0a", Some("3.5.9"), Err("it is pinned by its digest")),
     ] {
         let version_found = image_version(image).map(|version| version.to_string());
         assert_eq!(version_found.as_deref(), found, "{image}");
@@ -281,9 +214,8 @@ fn any_file() -> impl Strategy<Value = SettingsFile> {
 /// A flag that some version of etcd has, but this file doesn't set.
 fn absent_flag(file: &SettingsFile, index: Index) -> &'static str {
     let versions = [(3, 4), (3, 5), (3, 6), (3, 7)];
-    let all = versions
-        .into_iter()
-        .flat_map(|(major, minor)| flags::of(Version::new(major, minor, 0)));
+    let all =
+        versions.into_iter().flat_map(|(major, minor)| flags::of(Version::new(major, minor, 0)));
     let values = values(file);
     let is_elsewhere = |flag| ELSEWHERE.contains(&(file.path.as_str(), flag));
     // One file has the key `wal-dir` without a value. Passwords are never read.
@@ -433,16 +365,8 @@ fn any_text() -> impl Strategy<Value = String> {
 #[test]
 fn replaces_only_whole_addresses() {
     for (old, new, text) in [
-        (
-            "10.0.0.1",
-            "10.0.0.4",
-            "host: OWN\nurls: https://OWN:2379,https://10.0.0.12:2379",
-        ),
-        (
-            "fd00::1",
-            "fd00::4",
-            "host: OWN\nurls: https://[OWN]:2379,https://[fd00::1:2]:2379",
-        ),
+        ("10.0.0.1", "10.0.0.4", "host: OWN\nurls: https://OWN:2379,https://10.0.0.12:2379"),
+        ("fd00::1", "fd00::4", "host: OWN\nurls: https://[OWN]:2379,https://[fd00::1:2]:2379"),
     ] {
         let file = SettingsFile::new("etcd.yaml", Format::Manifest, text.replace("OWN", old));
         assert_eq!(file.with_address(old, new).text, text.replace("OWN", new));

@@ -7,10 +7,5 @@ mod simulation;
 use runbook_fleet::ClusterEntry;
 
 fn cluster(name: &str, stage: Option<i64>) -> ClusterEntry {
-    ClusterEntry {
-        name: name.to_owned(),
-        stage,
-        changes: true,
-        ..ClusterEntry::default()
-    }
+    ClusterEntry { name: name.to_owned(), stage, changes: true, ..ClusterEntry::default() }
 }

@@ -19,17 +19,7 @@ fn divides_clusters_into_waves() {
         let sizes = all.chunk_by(|a, b| a.wave == b.wave).map(<[_]>::len);
         assert_eq!(Vec::from_iter(sizes), expected, "{waves}");
     }
-    for invalid in [
-        "",
-        "0",
-        "1,,2",
-        "0%",
-        "101%",
-        "-1",
-        "rest,1",
-        "100%,rest",
-        "half",
-    ] {
+    for invalid in ["", "0", "1,,2", "0%", "101%", "-1", "rest,1", "100%,rest", "half"] {
         assert!(invalid.parse::<Waves>().is_err(), "{invalid}");
     }
 }
@@ -51,11 +41,7 @@ fn one_digest_covers_every_line() {
     for (cluster, line) in clusters.iter_mut().zip(lines) {
         cluster.sha256 = sha256(line.as_bytes());
     }
-    let plan = FleetPlan {
-        clusters: clusters.to_vec(),
-        bake_s: 7200,
-        ..FleetPlan::default()
-    };
+    let plan = FleetPlan { clusters: clusters.to_vec(), bake_s: 7200, ..FleetPlan::default() };
     let (text, digest) = write_fleet_plan(&plan, &lines).unwrap();
     assert!(is_fleet_plan(text.as_bytes()) && !is_fleet_plan(b"{\"what\": \"runbook plan\""));
     let file = FleetFile::read(&text.replace('\n', "\r\n")).unwrap();
@@ -67,8 +53,5 @@ fn one_digest_covers_every_line() {
     }
     let newer = FleetFile::read(&text.replace("\"version\":1", "\"version\":2"));
     assert!(matches!(newer, Err(FleetFileError::Newer(_))));
-    assert!(matches!(
-        FleetFile::read(&text[..50]),
-        Err(FleetFileError::Form(_))
-    ));
+    assert!(matches!(FleetFile::read(&text[..50]), Err(FleetFileError::Form(_))));
 }

@@ -80,9 +80,7 @@ fn random_plan(random: &mut Random) -> FleetPlan {
         let stage = (stages > 0).then(|| random.below(stages).try_into().unwrap());
         let mut entry = cluster(&format!("c{number}"), stage);
         for _ in 0..random.below(3) {
-            entry
-                .failure_domains
-                .insert(random.below(domains).to_string());
+            entry.failure_domains.insert(random.below(domains).to_string());
         }
         entry.occupies.insert(random.below(20).to_string());
         clusters.push(entry);
@@ -114,16 +112,10 @@ impl World {
             3 if plan.check.is_some() => Version::FailsTheCheck,
             _ => Version::Good,
         };
-        let cluster = |_| Cluster {
-            run: Run::NotStarted,
-            starts: 0,
-            restarted_s: 0,
-            offline_until_s: 0,
-        };
+        let cluster =
+            |_| Cluster { run: Run::NotStarted, starts: 0, restarted_s: 0, offline_until_s: 0 };
         Self {
-            skipped: (0..plan.clusters.len())
-                .filter(|_| random.one_in(8))
-                .collect(),
+            skipped: (0..plan.clusters.len()).filter(|_| random.one_in(8)).collect(),
             clusters: plan.clusters.iter().map(cluster).collect(),
             seed,
             random,
@@ -146,10 +138,7 @@ impl World {
             Run::NotStarted => Standing::NotStarted,
             Run::DiedAt(at_s) if now_s - at_s >= SILENCE_S => Standing::Stalled(String::new()),
             Run::Running(_) | Run::DiedAt(_) => Standing::Running(String::new()),
-            Run::Failed => Standing::Failed {
-                why: String::new(),
-                can_resume: true,
-            },
+            Run::Failed => Standing::Failed { why: String::new(), can_resume: true },
             Run::DoneAt(at_s) => {
                 let (age_s, shows_after_s) =
                     (now_s - at_s, self.plan.bake_s - self.plan.bake_s / 10);
@@ -171,19 +160,13 @@ impl World {
     /// The rules, judged from what is really so when a cluster begins to change.
     fn check_change(&self, at: usize) {
         let (seed, entry) = (self.seed, &self.plan.clusters[at]);
-        assert!(
-            !self.skipped.contains(&at),
-            "{seed}: a skipped cluster runs"
-        );
+        assert!(!self.skipped.contains(&at), "{seed}: a skipped cluster runs");
         for (other_at, other) in self.plan.clusters.iter().enumerate() {
             let run = self.clusters[other_at].run;
             let is_near = !other.failure_domains.is_disjoint(&entry.failure_domains)
                 || !other.occupies.is_disjoint(&entry.occupies);
             let is_settled = matches!(run, Run::NotStarted | Run::DoneAt(_));
-            assert!(
-                other_at == at || !is_near || is_settled,
-                "{seed}: two in one domain"
-            );
+            assert!(other_at == at || !is_near || is_settled, "{seed}: two in one domain");
             let is_baked = matches!(run, Run::DoneAt(s) if s + self.plan.bake_s <= self.now_s);
             let is_before = other.wave < entry.wave && !self.skipped.contains(&other_at);
             assert!(!is_before || is_baked, "{seed}: a wave was skipped");
@@ -191,16 +174,9 @@ impl World {
         let left = || (0..self.clusters.len()).filter(|at| !self.skipped.contains(at));
         let first = left().next().unwrap();
         let first_entry = &self.plan.clusters[first];
-        let stage = self
-            .plan
-            .clusters
-            .iter()
-            .find(|c| c.stage == first_entry.stage);
+        let stage = self.plan.clusters.iter().find(|c| c.stage == first_entry.stage);
         let is_canary = at == first || entry.wave == stage.unwrap().wave;
-        assert!(
-            self.version == Version::Good || is_canary,
-            "{seed}: past the canary"
-        );
+        assert!(self.version == Version::Good || is_canary, "{seed}: past the canary");
     }
 
     fn arrive(&mut self, task: Task, process: u64) -> Pending {
@@ -245,11 +221,7 @@ impl World {
         };
         // As in CI, where each job runs one wave.
         let wave = self.has_fault(4).then(|| self.random.count(3));
-        let part = Part {
-            skipped: self.skipped.clone(),
-            wave,
-            clusters: None,
-        };
+        let part = Part { skipped: self.skipped.clone(), wave, clusters: None };
         Process {
             number: self.random.below(u64::MAX),
             started_s: self.now_s,
@@ -274,33 +246,21 @@ impl World {
                     continue;
                 }
             };
-            let most_s = if matches!(next, Pending::RunEnds) {
-                20
-            } else {
-                3
-            };
+            let most_s = if matches!(next, Pending::RunEnds) { 20 } else { 3 };
             let due_s = self.now_s + self.random.below(most_s);
             process.pending.push((due_s, task, next));
         }
         let has_failed = process.rollout.failures().next().is_some();
         for task in process.rollout.next(elapsed_s) {
             let is_look = task.kind == TaskKind::Look;
-            assert!(
-                !has_failed || is_look,
-                "{}: a start after a failure",
-                self.seed
-            );
+            assert!(!has_failed || is_look, "{}: a start after a failure", self.seed);
             let due_s = self.now_s + self.random.below(3);
             process.pending.push((due_s, task, Pending::Arrives));
         }
         let runs = process.pending.iter();
         let runs =
             runs.filter(|(_, task, _)| matches!(task.kind, TaskKind::Start | TaskKind::Resume));
-        assert!(
-            runs.count() <= self.plan.parallel,
-            "{}: too many at once",
-            self.seed
-        );
+        assert!(runs.count() <= self.plan.parallel, "{}: too many at once", self.seed);
         process.rollout.end()
     }
 
@@ -351,19 +311,14 @@ impl World {
 }
 
 fn simulate(seeds: Range<u64>) {
-    let chosen = std::env::var("SEED")
-        .ok()
-        .map(|seed| seed.parse::<u64>().unwrap());
+    let chosen = std::env::var("SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
     let (mut bad, mut takeovers, mut races) = (0, 0, 0);
     for seed in chosen.map_or(seeds.clone(), |seed| seed..seed + 1) {
         let mut world = World::new(seed);
         let end = world.play();
         let left = world.clusters.iter().enumerate();
         let left: Vec<_> = left.filter(|(at, _)| !world.skipped.contains(at)).collect();
-        assert!(
-            left.iter().all(|(_, c)| c.starts <= 1),
-            "{seed}: started twice"
-        );
+        assert!(left.iter().all(|(_, c)| c.starts <= 1), "{seed}: started twice");
         let is_done = left.iter().all(|(_, c)| matches!(c.run, Run::DoneAt(_)));
         match world.version == Version::Good || left.is_empty() {
             true => assert!(end == End::Done && is_done, "{seed}: {end:?}"),
@@ -374,12 +329,7 @@ fn simulate(seeds: Range<u64>) {
     }
     println!("{seeds:?}: {bad} bad versions, {takeovers} takeovers, {races} lost races");
     let often = (seeds.end - seeds.start) / 10;
-    assert!(
-        chosen.is_some()
-            || [bad, takeovers.into(), races.into()]
-                .iter()
-                .all(|n| *n > often)
-    );
+    assert!(chosen.is_some() || [bad, takeovers.into(), races.into()].iter().all(|n| *n > often));
 }
 
 #[test]

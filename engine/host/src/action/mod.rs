@@ -50,122 +50,64 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
     let restoring = |body| (vec![FILES, ENGINE, DATA_DIR.as_str(), TRIAL], body);
     Ok(match action {
         Action::Directory { path, access } => on_files(files::directory(path, access)?),
-        Action::WriteFile {
-            path,
-            content: FileContent::Text(text),
-            access,
-        } => on_files(files::write(path, text, false, access)?),
-        Action::WriteFile {
-            path,
-            content: FileContent::Edited { text },
-            access,
-        } => on_files(files::write(path, text, true, access)?),
-        Action::WriteFile {
-            path,
-            content: FileContent::Link { target },
-            ..
-        } => on_files(call_on_paths("link_to", &[path, target])?),
+        Action::WriteFile { path, content: FileContent::Text(text), access } => {
+            on_files(files::write(path, text, false, access)?)
+        }
+        Action::WriteFile { path, content: FileContent::Edited { text }, access } => {
+            on_files(files::write(path, text, true, access)?)
+        }
+        Action::WriteFile { path, content: FileContent::Link { target }, .. } => {
+            on_files(call_on_paths("link_to", &[path, target])?)
+        }
         Action::CopyFile { path, copy } => on_files(call_on_paths("copy_file", &[path, copy])?),
         Action::SetAccess { path, change, .. } => on_files(files::set_access(path, change)?),
-        Action::RemoveFile {
-            path,
-            keeps_nothing,
-        } => on_files(files::remove(path, *keeps_nothing)?),
+        Action::RemoveFile { path, keeps_nothing } => {
+            on_files(files::remove(path, *keeps_nothing)?)
+        }
         Action::RemoveUpload { path } => on_files(call_on_paths("remove_upload", &[path])?),
         Action::RemoveCreated { path, directory } => {
             on_files(files::remove_created(path, *directory)?)
         }
         Action::PutBack { path } => on_files(call_on_paths("put_back", &[path])?),
 
-        Action::Line {
-            path,
-            line,
-            pattern,
-            access,
-        } => (
-            vec![FILES, LINE],
-            line::compile(path, line.as_deref(), pattern.as_deref(), access)?,
-        ),
-        Action::WriteFile {
-            path,
-            content: FileContent::Patched(patch),
-            access,
-        } => (vec![FILES, LINE, PATCH], line::patch(path, patch, access)?),
+        Action::Line { path, line, pattern, access } => {
+            (vec![FILES, LINE], line::compile(path, line.as_deref(), pattern.as_deref(), access)?)
+        }
+        Action::WriteFile { path, content: FileContent::Patched(patch), access } => {
+            (vec![FILES, LINE, PATCH], line::patch(path, patch, access)?)
+        }
         Action::Tree { path, change } => (vec![FILES, TREE], tree::compile(path, change)?),
-        Action::CopyOver {
-            source,
-            dest,
-            access,
-        } => (vec![FILES, TREE], tree::copy_over(source, dest, access)?),
+        Action::CopyOver { source, dest, access } => {
+            (vec![FILES, TREE], tree::copy_over(source, dest, access)?)
+        }
 
         Action::User { name, home } => on_system(system::user(name, home)?),
-        Action::InstallPackages { packages } => (
-            vec![FILES, BOOT, SYSTEM, PACKAGE],
-            packages::install_etcd(packages)?,
-        ),
-        Action::InstallArchive {
-            archive,
-            sha256,
-            bin_dir,
-            ..
-        } => on_system(system::install_archive(archive, sha256, bin_dir)?),
+        Action::InstallPackages { packages } => {
+            (vec![FILES, BOOT, SYSTEM, PACKAGE], packages::install_etcd(packages)?)
+        }
+        Action::InstallArchive { archive, sha256, bin_dir, .. } => {
+            on_system(system::install_archive(archive, sha256, bin_dir)?)
+        }
         Action::Sysctl { name, value } => on_system(system::sysctl(name, value)?),
         Action::DaemonReload => on_system("daemon_reload".to_owned()),
         Action::MeasureDisk { data_dir } => {
             (vec![MEASURE], call_on_paths("measure_disk", &[data_dir])?)
         }
-        Action::Package { name, change } => (
-            vec![FILES, BOOT, SYSTEM, PACKAGE],
-            packages::compile(name, change)?,
-        ),
+        Action::Package { name, change } => {
+            (vec![FILES, BOOT, SYSTEM, PACKAGE], packages::compile(name, change)?)
+        }
 
-        Action::Service {
-            unit,
-            manager,
-            process,
-            state,
-            enabled,
-            wait_s,
-        } => (
+        Action::Service { unit, manager, process, state, enabled, wait_s } => (
             vec![FILES, BOOT, SERVICE],
             service::compile(unit, *manager, process.as_ref(), *state, *enabled, *wait_s)?,
         ),
-        Action::StaticPod {
-            name,
-            manifest,
-            aside,
-            moved_by_hand,
-            state,
-            wait_s,
-        } => (
+        Action::StaticPod { name, manifest, aside, moved_by_hand, state, wait_s } => (
             vec![STATIC_POD],
-            static_pod::compile(
-                name,
-                manifest,
-                aside,
-                moved_by_hand.as_deref(),
-                *state,
-                *wait_s,
-            )?,
+            static_pod::compile(name, manifest, aside, moved_by_hand.as_deref(), *state, *wait_s)?,
         ),
-        Action::Container {
-            container,
-            data_dir,
-            state,
-            is_held,
-            join,
-            wait_s,
-            ..
-        } => (
+        Action::Container { container, data_dir, state, is_held, join, wait_s, .. } => (
             vec![FILES, ENGINE, BOOT, SERVICE, DATA_DIR.as_str(), CONTAINER],
-            container::compile(
-                container,
-                data_dir,
-                *state,
-                *is_held,
-                join.as_deref(),
-                *wait_s,
-            )?,
+            container::compile(container, data_dir, *state, *is_held, join.as_deref(), *wait_s)?,
         ),
         Action::Pod { join, .. } => (vec![FILES, POD], pod::join(join.as_deref())?),
 
@@ -174,11 +116,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
             let archive = call_on_paths("archive", &[data_dir, aside])?;
             on_data(format!("{guard}\n{archive}"))
         }
-        Action::ReinstateDataDir {
-            data_dir,
-            aside,
-            failed,
-        } => {
+        Action::ReinstateDataDir { data_dir, aside, failed } => {
             let reinstate = call_on_paths("reinstate", &[data_dir, aside, failed])?;
             on_data(format!("{reinstate}\nallow_empty_start \"$MEMBER_UNIT\""))
         }
@@ -186,14 +124,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
             vec![FILES, DATA_DIR.as_str(), MOVE_DATA],
             call_on_paths("move_data", &[from, to, aside])?,
         ),
-        Action::TrialRestore {
-            tool,
-            snapshot,
-            scratch,
-            name,
-            skip_hash_check,
-            kept_for,
-        } => {
+        Action::TrialRestore { tool, snapshot, scratch, name, skip_hash_check, kept_for } => {
             let restore = Restore {
                 tool,
                 snapshot,
@@ -231,36 +162,18 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
                 trial: trial.as_deref(),
             })?)
         }
-        Action::RehearseMember { dir, part } => (
-            vec![FILES, ENGINE, DATA_DIR.as_str(), REHEARSE],
-            rehearse::compile(dir, part)?,
-        ),
+        Action::RehearseMember { dir, part } => {
+            (vec![FILES, ENGINE, DATA_DIR.as_str(), REHEARSE], rehearse::compile(dir, part)?)
+        }
 
-        Action::Shell {
-            script,
-            env,
-            creates,
-            check,
-            read_only,
-            late,
-        } => (
+        Action::Shell { script, env, creates, check, read_only, late } => (
             vec![SHELL],
-            shell::compile(
-                script,
-                check.as_deref(),
-                env,
-                creates.as_deref(),
-                *read_only,
-                late,
-            )?,
+            shell::compile(script, check.as_deref(), env, creates.as_deref(), *read_only, late)?,
         ),
         // INVARIANT: `parts` puts these into other parts.
         Action::Upload { .. }
         | Action::CopyBinary { .. }
-        | Action::WriteFile {
-            content: FileContent::Secret(_),
-            ..
-        }
+        | Action::WriteFile { content: FileContent::Secret(_), .. }
         | Action::Reboot { .. }
         | Action::IssueCertificates { .. }
         | Action::RotateCa { .. }

@@ -15,10 +15,7 @@ const DISK: &str = include_str!("disk.sh");
 fn program(context: &ProgramContext<'_>, call: &[String]) -> Result<String, BadValue> {
     let (assignments, call) = (context.assignments()?, words(call)?);
     let member = context.member_variables()?;
-    Ok(wrap_program(
-        &[ENGINE, DISK],
-        &format!("{assignments}{member}{call}\nexit"),
-    ))
+    Ok(wrap_program(&[ENGINE, DISK], &format!("{assignments}{member}{call}\nexit")))
 }
 
 /// How much of a database to send.
@@ -37,22 +34,14 @@ pub enum KnownData {
     /// The first block of the database with this stamp.
     Database(String),
     /// The first bytes of a WAL file, with their checksum as `cksum` computes it.
-    Log {
-        name: String,
-        length: u64,
-        checksum: u64,
-    },
+    Log { name: String, length: u64, checksum: u64 },
 }
 
 impl KnownData {
     fn word(&self) -> String {
         match self {
             Self::Database(stamp) => format!("db:{stamp}"),
-            Self::Log {
-                name,
-                length,
-                checksum,
-            } => format!("{name}:{checksum}-{length}"),
+            Self::Log { name, length, checksum } => format!("{name}:{checksum}-{length}"),
         }
     }
 }
@@ -125,15 +114,7 @@ pub fn search_log(
     pattern: &str,
 ) -> Result<String, BadValue> {
     let dir = normalize_path(&V2Query::of(spec).wal_dir)?;
-    program(
-        context,
-        &[
-            "search_log".to_owned(),
-            dir,
-            index.to_string(),
-            pattern.to_owned(),
-        ],
-    )
+    program(context, &["search_log".to_owned(), dir, index.to_string(), pattern.to_owned()])
 }
 
 /// A program that sends a file that a run has uploaded, as if it were a database.
@@ -166,14 +147,7 @@ pub fn list_files(
     path: &str,
     limit: usize,
 ) -> Result<String, BadValue> {
-    program(
-        context,
-        &[
-            "list_files".to_owned(),
-            normalize_path(path)?,
-            limit.to_string(),
-        ],
-    )
+    program(context, &["list_files".to_owned(), normalize_path(path)?, limit.to_string()])
 }
 
 /// Sends one block of `size` bytes.
@@ -186,14 +160,7 @@ pub fn send_block(
     size: u64,
     number: u64,
 ) -> Result<String, BadValue> {
-    program(
-        context,
-        &[
-            "send_block".to_owned(),
-            normalize_path(path)?,
-            format!("{size}:{number}"),
-        ],
-    )
+    program(context, &["send_block".to_owned(), normalize_path(path)?, format!("{size}:{number}")])
 }
 
 /// The arguments of [`replay`].

@@ -22,9 +22,7 @@ pub(crate) fn script_with(
         return word(&(variables + script));
     }
     let lines = CONNECT.lines().map(str::trim);
-    let lines: Vec<_> = lines
-        .filter(|line| !line.is_empty() && !line.starts_with('#'))
-        .collect();
+    let lines: Vec<_> = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
     word(&format!("{FORGET}{variables}{} {script}", lines.join(" ")))
 }
 
@@ -48,10 +46,7 @@ mod tests {
             bin_dir: Some(dir.display().to_string()),
             ..MemberSpec::default()
         });
-        env.extend(
-            own.iter()
-                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
-        );
+        env.extend(own.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
         let script = script_with(&env, "", "etcdctl").unwrap();
         let output = Command::new("/bin/sh")
             .args(["-c", &format!("eval {script} 2>&1")])
@@ -59,10 +54,7 @@ mod tests {
             .output()
             .unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
-        (
-            output.status.code(),
-            text.replace(dir.to_str().unwrap(), ""),
-        )
+        (output.status.code(), text.replace(dir.to_str().unwrap(), ""))
     }
 
     #[test]
@@ -84,11 +76,7 @@ mod tests {
         }
         let (_, text) = run(dir.path(), &[]);
         assert_eq!(text, "https://10.0.0.1:2379 /peer.crt /peer.key \n");
-        let own = [
-            ("ETCDCTL_ENDPOINTS", "b"),
-            ("ETCDCTL_CERT", "c"),
-            ("ETCDCTL_USER", "u"),
-        ];
+        let own = [("ETCDCTL_ENDPOINTS", "b"), ("ETCDCTL_CERT", "c"), ("ETCDCTL_USER", "u")];
         assert_eq!(run(dir.path(), &own).1, "b c  u\n");
     }
 }

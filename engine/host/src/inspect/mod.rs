@@ -30,10 +30,7 @@ pub struct PassedTests {
 impl PassedTests {
     pub fn from_answers(request: &TestRequest, answers: &TestAnswers, frames: &[Frame]) -> Self {
         let stamped = frames.iter().find(|frame| frame.tag() == "stamp");
-        let good = answers
-            .tests
-            .iter()
-            .filter(|(_, answer)| **answer == Answer::Good);
+        let good = answers.tests.iter().filter(|(_, answer)| **answer == Answer::Good);
         Self {
             digest: digest(request),
             stamp: stamped.map(Frame::text).unwrap_or_default(),
@@ -82,10 +79,7 @@ pub fn member_tests(
     );
     call_indexed(&mut calls, "certificate", &request.certificates)?;
     let all: BTreeSet<_> = request.tests.iter().flat_map(watched_paths).collect();
-    calls += &format!(
-        "if read_account; then\ntake_stamp {} 2>/dev/null\n",
-        words(all)?
-    );
+    calls += &format!("if read_account; then\ntake_stamp {} 2>/dev/null\n", words(all)?);
     for (at, test) in request.tests.iter().enumerate() {
         let call = format!("answer {at} {} &", compile_test(&test.test)?);
         let has_passed = passed.is_some_and(|passed| passed.subjects.contains(&test.subject));
@@ -95,14 +89,9 @@ pub fn member_tests(
             call + "\n"
         };
     }
-    calls += &format!(
-        "fi\n{}wait\nframe end\n",
-        compile_endpoints("connects", &request.endpoints)?
-    );
-    Ok(wrap_program(
-        &[&HOST_SCRIPTS[..], &[INSPECT]].concat(),
-        &calls,
-    ))
+    calls +=
+        &format!("fi\n{}wait\nframe end\n", compile_endpoints("connects", &request.endpoints)?);
+    Ok(wrap_program(&[&HOST_SCRIPTS[..], &[INSPECT]].concat(), &calls))
 }
 
 pub fn are_passed_tests_outdated(frames: &[Frame]) -> bool {
@@ -112,16 +101,9 @@ pub fn are_passed_tests_outdated(frames: &[Frame]) -> bool {
 /// A directory above a file may deny access to it, or get a new drop-in. Directories such as /etc
 /// change all the time, so they are left out.
 fn watched_paths(test: &HostTest) -> BTreeSet<&str> {
-    let above = test
-        .inputs
-        .iter()
-        .flat_map(|path| Path::new(path).ancestors());
-    let above = above
-        .filter(|path| path.components().count() > 2)
-        .filter_map(Path::to_str);
-    above
-        .chain(test.inputs.iter().map(String::as_str))
-        .collect()
+    let above = test.inputs.iter().flat_map(|path| Path::new(path).ancestors());
+    let above = above.filter(|path| path.components().count() > 2).filter_map(Path::to_str);
+    above.chain(test.inputs.iter().map(String::as_str)).collect()
 }
 
 fn compile_test(test: &Test) -> Result<String, NulByte> {
@@ -137,23 +119,13 @@ fn compile_test(test: &Test) -> Result<String, NulByte> {
         Test::Program { path, flags } => {
             ("test_program", [std::slice::from_ref(path), flags].concat())
         }
-        Test::Keys {
-            pairs,
-            program,
-            definition,
-        } => {
+        Test::Keys { pairs, program, definition } => {
             let start = vec![program.clone().unwrap_or_default(), definition.join("\n")];
             ("test_keys", [start, pairs.concat()].concat())
         }
-        Test::Handshake {
-            peer,
-            endpoint,
-            pair,
-            peer_pid: _,
-        } => (
-            "test_handshake",
-            [[peer.to_string(), endpoint.to_string()], pair.clone()].concat(),
-        ),
+        Test::Handshake { peer, endpoint, pair, peer_pid: _ } => {
+            ("test_handshake", [[peer.to_string(), endpoint.to_string()], pair.clone()].concat())
+        }
     };
     Ok(format!("{function} {}", words(arguments)?))
 }
@@ -181,8 +153,6 @@ pub fn test_answers(request: &TestRequest, frames: &[Frame]) -> TestAnswers {
     TestAnswers {
         endpoints: facts.endpoints,
         certificates: facts.certificates,
-        tests: tests
-            .map(|(at, test)| (test.subject.clone(), answer(at)))
-            .collect(),
+        tests: tests.map(|(at, test)| (test.subject.clone(), answer(at))).collect(),
     }
 }

@@ -78,17 +78,11 @@ pub fn parts(actions: &[Action]) -> Vec<OrderPart> {
 /// detached program is stored with the receipts while it runs.
 pub fn uploaded_file(action: &Action) -> Option<(&str, &Access)> {
     match action {
-        Action::Upload {
-            dest: path, access, ..
+        Action::Upload { dest: path, access, .. }
+        | Action::CopyBinary { dest: path, access, .. }
+        | Action::WriteFile { path, access, content: FileContent::Secret(_) } => {
+            Some((path, access))
         }
-        | Action::CopyBinary {
-            dest: path, access, ..
-        }
-        | Action::WriteFile {
-            path,
-            access,
-            content: FileContent::Secret(_),
-        } => Some((path, access)),
         _ => None,
     }
 }
@@ -125,9 +119,9 @@ pub fn check(actions: &[Action]) -> Result<(), (usize, BadValue)> {
     for (at, action) in actions.iter().enumerate() {
         let checked = match uploaded_file(action) {
             _ if is_control_action(action) || action.is_reboot() => Ok(()),
-            Some((dest, access)) => normalize_path(dest)
-                .and_then(|_| access_words(access, "644"))
-                .map(|_| ()),
+            Some((dest, access)) => {
+                normalize_path(dest).and_then(|_| access_words(access, "644")).map(|_| ())
+            }
             None => compile(action).and(export_secrets(action)).map(|_| ()),
         };
         checked.map_err(|e| (at, e))?;
@@ -168,10 +162,7 @@ impl PartKey {
 pub fn receipt(context: &ProgramContext<'_>, key: &PartKey) -> Result<String, NulByte> {
     let assignments = context.assignments()?;
     let key = key.assignments()?;
-    Ok(wrap_program(
-        &[RUNNING, RECEIPT],
-        &format!("{assignments}{key}receipt"),
-    ))
+    Ok(wrap_program(&[RUNNING, RECEIPT], &format!("{assignments}{key}receipt")))
 }
 
 /// What to do about a reboot that hasn't begun.
@@ -244,27 +235,15 @@ pub fn detached(
     }
     let limit = format!("{}.{:03}", limit_ms / 1000, limit_ms % 1000);
     let data_dir = data_dir_variables(context, &libraries).map_err(|e| (first, e.into()))?;
-    let in_container = if context.container.is_empty() {
-        ""
-    } else {
-        "1"
-    };
+    let in_container = if context.container.is_empty() { "" } else { "1" };
     let program = format!(
         "{assignments}{data_dir}IN_CONTAINER={in_container}\nLIMIT={limit}\n{bodies}case $1 in\nouter) outer ;;\ninner){calls}\nsettle\nframe stopped\n;;\nesac\n"
     );
     let program = word(&link(&libraries, &program)).map_err(|e| (first, e.into()))?;
-    let secrets = actions
-        .iter()
-        .map(|(at, action)| export_secrets(action).map_err(|e| (*at, e)));
+    let secrets = actions.iter().map(|(at, action)| export_secrets(action).map_err(|e| (*at, e)));
     let secrets = secrets.collect::<Result<String, _>>()?;
-    let mut programs = actions
-        .iter()
-        .filter_map(|(_, action)| action.late_values());
-    let may_withhold = if programs.any(|late| late.gives.is_some()) {
-        "1"
-    } else {
-        ""
-    };
+    let mut programs = actions.iter().filter_map(|(_, action)| action.late_values());
+    let may_withhold = if programs.any(|late| late.gives.is_some()) { "1" } else { "" };
     let body = format!(
         "{lock}{assignments}{key}{secrets}MAY_WITHHOLD={may_withhold}\nPROGRAM={program}\nlaunch"
     );
@@ -379,11 +358,7 @@ fn upload_arguments(file: &FileUpload<'_>) -> Result<String, BadValue> {
     if let Some(own) = file.own {
         arguments.push(own.head_sha256.clone());
         arguments.push(own.stamp.clone().unwrap_or_else(|| "none".to_owned()));
-        arguments.extend(
-            own.paths
-                .iter()
-                .filter_map(|path| normalize_path(path).ok()),
-        );
+        arguments.extend(own.paths.iter().filter_map(|path| normalize_path(path).ok()));
     }
     Ok(words(arguments)?)
 }

@@ -24,17 +24,8 @@ pub fn check_preconditions(
     context: &ProgramContext<'_>,
     preconditions: &[Precondition],
 ) -> Result<String, BadValue> {
-    let libraries = [
-        FILES,
-        ENGINE,
-        BOOT,
-        SYSTEM,
-        SERVICE,
-        DATA_DIR.as_str(),
-        CONTAINER,
-        REHEARSE,
-        CHECK,
-    ];
+    let libraries =
+        [FILES, ENGINE, BOOT, SYSTEM, SERVICE, DATA_DIR.as_str(), CONTAINER, REHEARSE, CHECK];
     let mut body = context.assignments()? + &data_dir_variables(context, &libraries)?;
     body += "state\nD=$S/journals/$RUN\n";
     for (at, precondition) in preconditions.iter().enumerate() {
@@ -46,27 +37,19 @@ pub fn check_preconditions(
 
 fn compile(precondition: &Precondition) -> Result<String, BadValue> {
     match precondition {
-        Precondition::File { path, sha256 } => call(
-            "can_write",
-            [normalize_path(path)?, sha256.clone().unwrap_or_default()],
-        ),
+        Precondition::File { path, sha256 } => {
+            call("can_write", [normalize_path(path)?, sha256.clone().unwrap_or_default()])
+        }
         Precondition::Room { path } => call_on_paths("has_room", &[path]),
         Precondition::Directory { path } => call_on_paths("can_make_dir", &[path]),
         Precondition::Movable { data_dir } => call_on_paths("can_archive", &[data_dir]),
         Precondition::NoData { data_dir } => call_on_paths("has_no_data", &[data_dir]),
         Precondition::User { name } => call("can_add_user", [check_name("user", name)?.into()]),
         Precondition::Systemd => Ok("needs_systemd".to_owned()),
-        Precondition::Unit {
-            name,
-            state,
-            is_enabled,
-        } => {
+        Precondition::Unit { name, state, is_enabled } => {
             let unit = unit_name(check_name("unit", name)?);
             let enabled = if *is_enabled { "yes" } else { "" };
-            call(
-                "can_change_unit",
-                [unit, state_word(*state).into(), enabled.into()],
-            )
+            call("can_change_unit", [unit, state_word(*state).into(), enabled.into()])
         }
         Precondition::FirstCommand { unit, written } => {
             let unit = unit_name(check_name("unit", unit)?);
@@ -81,16 +64,9 @@ fn compile(precondition: &Precondition) -> Result<String, BadValue> {
                 container.unit.clone().unwrap_or_default(),
             ],
         ),
-        Precondition::Port {
-            endpoint,
-            spares_etcd,
-        } => call(
+        Precondition::Port { endpoint, spares_etcd } => call(
             "port_is_free",
-            [
-                endpoint.address.clone(),
-                endpoint.port.to_string(),
-                flag(*spares_etcd),
-            ],
+            [endpoint.address.clone(), endpoint.port.to_string(), flag(*spares_etcd)],
         ),
         Precondition::Trial(trial) => compile_trial(trial),
     }

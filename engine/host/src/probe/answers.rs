@@ -31,10 +31,7 @@ impl ProbedMember<'_> {
             || !request.ports.is_empty()
             || !request.data_dirs.is_empty();
         self.spec.manager == ServiceManager::Systemd
-            && (request
-                .services
-                .iter()
-                .any(|service| service.unit == self.spec.unit)
+            && (request.services.iter().any(|service| service.unit == self.spec.unit)
                 || self.spec.container.is_some() && is_about_member)
     }
 }
@@ -116,13 +113,10 @@ impl<'a> ProbeAnswers<'a> {
             self.facts.packages.entry(package.clone()).or_insert(None);
         }
         for query in &self.request.services {
-            self.facts
-                .services
-                .entry(query.unit.clone())
-                .or_insert_with(|| ServiceFacts {
-                    active: "inactive".to_owned(),
-                    ..ServiceFacts::default()
-                });
+            self.facts.services.entry(query.unit.clone()).or_insert_with(|| ServiceFacts {
+                active: "inactive".to_owned(),
+                ..ServiceFacts::default()
+            });
         }
     }
 }

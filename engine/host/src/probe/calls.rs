@@ -15,11 +15,7 @@ pub(super) fn normalize_paths<'a>(paths: impl IntoIterator<Item = &'a String>) -
 }
 
 pub(super) fn valid_names(what: &'static str, names: &[String]) -> Vec<String> {
-    names
-        .iter()
-        .filter(|n| check_name(what, n).is_ok())
-        .cloned()
-        .collect()
+    names.iter().filter(|n| check_name(what, n).is_ok()).cloned().collect()
 }
 
 /// Calls the function once with all arguments, unless there are none.

@@ -17,12 +17,8 @@ use crate::inputs::texts;
 
 const DATA_DIR: &str = "/var/lib/etcd";
 const FILE: &str = "/etc/it's here";
-const STATES: [ServiceState; 4] = [
-    ServiceState::Running,
-    ServiceState::Stopped,
-    ServiceState::Restarted,
-    ServiceState::Reloaded,
-];
+const STATES: [ServiceState; 4] =
+    [ServiceState::Running, ServiceState::Stopped, ServiceState::Restarted, ServiceState::Reloaded];
 
 pub fn by_topic() -> [(&'static str, Vec<Action>); 12] {
     [
@@ -42,61 +38,31 @@ pub fn by_topic() -> [(&'static str, Vec<Action>); 12] {
 }
 
 pub fn access() -> Access {
-    Access {
-        mode: 0o640,
-        owner: Some("etcd".into()),
-        group: None,
-    }
+    Access { mode: 0o640, owner: Some("etcd".into()), group: None }
 }
 
 fn access_change() -> AccessChange {
-    AccessChange {
-        mode: Some(0o600),
-        owner: None,
-        group: Some("etcd".into()),
-    }
+    AccessChange { mode: Some(0o600), owner: None, group: Some("etcd".into()) }
 }
 
 fn write(content: FileContent) -> Action {
-    Action::WriteFile {
-        path: FILE.into(),
-        content,
-        access: access(),
-    }
+    Action::WriteFile { path: FILE.into(), content, access: access() }
 }
 
 fn files() -> Vec<Action> {
     let mut actions = vec![
-        Action::Directory {
-            path: "/etc/etcd".into(),
-            access: Access::default(),
-        },
+        Action::Directory { path: "/etc/etcd".into(), access: Access::default() },
         write(FileContent::Text("a = $b\n".into())),
         write(FileContent::Edited { text: "c".into() }),
-        write(FileContent::Link {
-            target: "/etc/other".into(),
-        }),
-        Action::CopyFile {
-            path: FILE.into(),
-            copy: "/etc/copy".into(),
-        },
-        Action::SetAccess {
-            path: FILE.into(),
-            change: access_change(),
-            result: None,
-        },
+        write(FileContent::Link { target: "/etc/other".into() }),
+        Action::CopyFile { path: FILE.into(), copy: "/etc/copy".into() },
+        Action::SetAccess { path: FILE.into(), change: access_change(), result: None },
         Action::RemoveUpload { path: FILE.into() },
         Action::PutBack { path: FILE.into() },
     ];
     for flag in [false, true] {
-        actions.push(Action::RemoveFile {
-            path: FILE.into(),
-            keeps_nothing: flag,
-        });
-        actions.push(Action::RemoveCreated {
-            path: FILE.into(),
-            directory: flag,
-        });
+        actions.push(Action::RemoveFile { path: FILE.into(), keeps_nothing: flag });
+        actions.push(Action::RemoveCreated { path: FILE.into(), directory: flag });
     }
     actions
 }
@@ -118,11 +84,7 @@ fn line() -> Vec<Action> {
         is_own: false,
         text: None,
     };
-    vec![
-        line(Some("a=1")),
-        line(None),
-        write(FileContent::Patched(Box::new(patch))),
-    ]
+    vec![line(Some("a=1")), line(None), write(FileContent::Patched(Box::new(patch)))]
 }
 
 fn tree() -> Vec<Action> {
@@ -132,10 +94,7 @@ fn tree() -> Vec<Action> {
         TreeChange::PutBack,
         TreeChange::SetAccess(access_change()),
     ];
-    let trees = changes.into_iter().map(|change| Action::Tree {
-        path: "/srv/tree".into(),
-        change,
-    });
+    let trees = changes.into_iter().map(|change| Action::Tree { path: "/srv/tree".into(), change });
     let copy = Action::CopyOver {
         source: "/srv/source".into(),
         dest: FILE.into(),
@@ -150,44 +109,29 @@ fn versions() -> Vec<(String, Option<String>)> {
 
 fn system() -> Vec<Action> {
     vec![
-        Action::User {
-            name: "etcd".into(),
-            home: DATA_DIR.into(),
-        },
-        Action::InstallPackages {
-            packages: versions(),
-        },
+        Action::User { name: "etcd".into(), home: DATA_DIR.into() },
+        Action::InstallPackages { packages: versions() },
         Action::InstallArchive {
             archive: "/var/tmp/etcd.tar.gz".into(),
             sha256: "ab".into(),
             bin_dir: "/usr/local/bin".into(),
             version: None,
         },
-        Action::Sysctl {
-            name: "vm.swappiness".into(),
-            value: "1".into(),
-        },
+        Action::Sysctl { name: "vm.swappiness".into(), value: "1".into() },
         Action::DaemonReload,
-        Action::MeasureDisk {
-            data_dir: DATA_DIR.into(),
-        },
+        Action::MeasureDisk { data_dir: DATA_DIR.into() },
     ]
 }
 
 fn packages() -> Vec<Action> {
     let changes = [
         PackageChange::Install(versions()),
-        PackageChange::Upgrade {
-            except: texts(["etcd", "jq"]),
-        },
+        PackageChange::Upgrade { except: texts(["etcd", "jq"]) },
         PackageChange::Refresh,
         PackageChange::Remove,
         PackageChange::Restore,
     ];
-    let package = |change| Action::Package {
-        name: "etcd".into(),
-        change,
-    };
+    let package = |change| Action::Package { name: "etcd".into(), change };
     changes.map(package).to_vec()
 }
 
@@ -234,9 +178,7 @@ fn restores() -> Vec<Action> {
             peer_url: peer_url.into(),
             bump: Some(1000),
         })),
-        Action::RemoveTrial {
-            scratch: scratch.into(),
-        },
+        Action::RemoveTrial { scratch: scratch.into() },
         Action::RestoreDataDir {
             tool: format!("docker:sha256-ab:{tool}"),
             snapshot: snapshot.into(),
@@ -266,20 +208,13 @@ fn restores() -> Vec<Action> {
 fn data_dir() -> Vec<Action> {
     let aside = "/var/lib/etcd.r1";
     let moves = vec![
-        Action::ArchiveDataDir {
-            data_dir: DATA_DIR.into(),
-            aside: aside.into(),
-        },
+        Action::ArchiveDataDir { data_dir: DATA_DIR.into(), aside: aside.into() },
         Action::ReinstateDataDir {
             data_dir: DATA_DIR.into(),
             aside: aside.into(),
             failed: format!("{aside}.failed"),
         },
-        Action::MoveDataDir {
-            from: DATA_DIR.into(),
-            to: "/srv/etcd".into(),
-            aside: aside.into(),
-        },
+        Action::MoveDataDir { from: DATA_DIR.into(), to: "/srv/etcd".into(), aside: aside.into() },
     ];
     [moves, restores()].concat()
 }
@@ -324,30 +259,21 @@ fn container() -> Vec<Action> {
 }
 
 fn pod() -> Vec<Action> {
-    let join = |method| PodJoin {
-        data_dir: DATA_DIR.into(),
-        flags: texts(["--name=etcd-1"]),
-        method,
-    };
+    let join =
+        |method| PodJoin { data_dir: DATA_DIR.into(), flags: texts(["--name=etcd-1"]), method };
     let pod = |method: Option<JoinMethod>| Action::Pod {
         service: "etcd".into(),
         state: ServiceState::Running,
         join: method.map(join).map(Box::new),
         wait_s: 60,
     };
-    let methods = [
-        None,
-        Some(JoinMethod::StartFirst),
-        Some(JoinMethod::PromoteFirst),
-    ];
+    let methods = [None, Some(JoinMethod::StartFirst), Some(JoinMethod::PromoteFirst)];
     methods.map(pod).to_vec()
 }
 
 fn rehearse() -> Vec<Action> {
     let parts = [
-        Rehearsal::Prepare {
-            user: "etcd".into(),
-        },
+        Rehearsal::Prepare { user: "etcd".into() },
         Rehearsal::Start {
             etcd: "/usr/bin/etcd".into(),
             etcdctl: "/usr/bin/etcdctl".into(),
@@ -365,26 +291,18 @@ fn rehearse() -> Vec<Action> {
         },
         Rehearsal::Remove,
     ];
-    let action = |part| Action::RehearseMember {
-        dir: "/var/lib/.runbook-rehearsal-r1".into(),
-        part,
-    };
+    let action =
+        |part| Action::RehearseMember { dir: "/var/lib/.runbook-rehearsal-r1".into(), part };
     parts.map(action).to_vec()
 }
 
 fn shell() -> Vec<Action> {
     let secret = SecretVariable {
         variable: "TOKEN".into(),
-        secret: SecretUse {
-            parameter: "token".into(),
-            fingerprint: "ab".into(),
-        },
+        secret: SecretUse { parameter: "token".into(), fingerprint: "ab".into() },
         text: Some(SecretText::new("hunter2".to_owned())),
     };
-    let with_secret = LateValues {
-        secrets: vec![secret],
-        ..LateValues::default()
-    };
+    let with_secret = LateValues { secrets: vec![secret], ..LateValues::default() };
     let giving = |gives_secret| LateValues {
         gives: Some("answer".into()),
         gives_secret,
@@ -398,12 +316,7 @@ fn shell() -> Vec<Action> {
         read_only: false,
         late,
     };
-    let all = [
-        LateValues::default(),
-        with_secret,
-        giving(false),
-        giving(true),
-    ];
+    let all = [LateValues::default(), with_secret, giving(false), giving(true)];
     let with_etcdctl = Action::Shell {
         script: "etcdctl alarm list".into(),
         env: runbook_model::program::etcdctl::variables(&crate::inputs::member(

@@ -42,20 +42,13 @@ pub fn split_frames(output: &str) -> Vec<Frame> {
     let start = format!("\n{NONCE} ");
     let frames = output.split(&start).skip(1).map(|text| {
         let (head, payload) = text.split_once('\n').unwrap_or((text, ""));
-        Frame {
-            head: head.split(' ').map(str::to_owned).collect(),
-            payload: payload.into(),
-        }
+        Frame { head: head.split(' ').map(str::to_owned).collect(), payload: payload.into() }
     });
     frames.collect()
 }
 
 fn probed<'a>(spec: &'a MemberSpec, containers: Option<&'a ContainerQuery>) -> ProbedMember<'a> {
-    ProbedMember {
-        spec,
-        is_alone: false,
-        containers,
-    }
+    ProbedMember { spec, is_alone: false, containers }
 }
 
 /// The facts of one round, and what the next one has to ask about containers and to read.
@@ -102,11 +95,7 @@ impl Recording {
         let is_empty = |line: &&str| {
             let value = line.rsplit_once(": ").map(|(_, value)| value);
             let is_field = !line.trim_start().starts_with(['"', '0', '1', '2']);
-            is_field
-                && matches!(
-                    value,
-                    Some("None," | "false," | "[]," | "{}," | "\"\"," | "0,")
-                )
+            is_field && matches!(value, Some("None," | "false," | "[]," | "{}," | "\"\"," | "0,"))
         };
         let (facts, containers, named) = self.parse_without(ignored);
         let mut text = format!("{:#?}", (facts, containers));
@@ -183,9 +172,7 @@ fn every_tag_of_a_probe_is_recorded() {
     let recorded: Vec<_> = frames.map(Frame::tag).collect();
     for file in files_in("src/probe", "sh") {
         let text = std::fs::read_to_string(&file).unwrap();
-        let code = text
-            .lines()
-            .filter(|line| !line.trim_start().starts_with('#'));
+        let code = text.lines().filter(|line| !line.trim_start().starts_with('#'));
         for rest in code.flat_map(|line| line.split("frame ").skip(1)) {
             let tag = rest.split([' ', ';']).next().unwrap();
             let is_known = recorded.contains(&tag) || NOT_OF_PROBES.contains(&tag);

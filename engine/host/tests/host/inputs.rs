@@ -78,14 +78,8 @@ pub fn everything(spec: &MemberSpec) -> ProbeRequest {
         run_dir: Some("/run/plain".to_owned()),
         ..unit("plain")
     };
-    let file = |path: &str| FileQuery {
-        path: path.to_owned(),
-        content_limit: 4096,
-    };
-    let peer = |port| Endpoint {
-        address: "198.18.0.12".to_owned(),
-        port,
-    };
+    let file = |path: &str| FileQuery { path: path.to_owned(), content_limit: 4096 };
+    let peer = |port| Endpoint { address: "198.18.0.12".to_owned(), port };
     ProbeRequest {
         files: vec![file("/etc/hostname"), file("/etc/etcd/etcd.conf")],
         unread_files: texts(["/etc/os-release"]),

@@ -48,21 +48,11 @@ impl Host {
     fn probe_once(&mut self, request: &ProbeRequest) -> HostFacts {
         let spec = member("etcd1", "/var/lib/etcd");
         let system = KnownSystem::default();
-        let script = runbook_host::probe(
-            &context(&spec),
-            request,
-            None,
-            &self.tools,
-            &system,
-            &self.named,
-        );
+        let script =
+            runbook_host::probe(&context(&spec), request, None, &self.tools, &system, &self.named);
         let script = script.unwrap().replace("\nunits ", "\nsystemd=1\nunits ");
         let systemctl = "systemctl() { [ \"$1\" != show ] || cat shown; }";
-        fs::write(
-            self.path("probe"),
-            format!("WHO=$(id -u)\n{systemctl}\n{script}"),
-        )
-        .unwrap();
+        fs::write(self.path("probe"), format!("WHO=$(id -u)\n{systemctl}\n{script}")).unwrap();
         let mut shell = Command::new("sh");
         let output = shell.arg("probe").current_dir(&self.dir).output().unwrap();
 
@@ -104,25 +94,16 @@ fn the_binary_behind_a_script_gives_the_version() {
     host.write_script("etcd", r#"exec DIR/etcd-outer "$@""#);
     host.write_script("etcd-outer", r#"exec DIR/etcd.real "$@""#);
     host.write_script("etcdutl", r#"exec "$0.real" "$@""#);
-    write_binary(
-        host.path("etcdutl.real"),
-        "echo 3.5.9 --initial-cluster-token",
-    );
+    write_binary(host.path("etcdutl.real"), "echo 3.5.9 --initial-cluster-token");
 
     // The scripts stay the same while the binary changes.
     for version in ["3.5.16", "3.6.1"] {
-        write_binary(
-            host.path("etcd.real"),
-            &format!("echo etcd Version: {version}"),
-        );
+        write_binary(host.path("etcd.real"), &format!("echo etcd Version: {version}"));
         let facts = host.probe_tools();
 
         let etcd = facts.tool("etcd").unwrap();
         assert_eq!((&etcd.path, &*etcd.version), (&host.path("etcd"), version));
-        assert_eq!(
-            facts.binaries.binary_of(&etcd.path),
-            Some(&*host.path("etcd.real"))
-        );
+        assert_eq!(facts.binaries.binary_of(&etcd.path), Some(&*host.path("etcd.real")));
         assert_eq!(facts.restore_tool().unwrap().path, host.path("etcdutl"));
         assert_eq!(facts.binaries.etcdutl_version.as_deref(), Some("3.5.9"));
     }

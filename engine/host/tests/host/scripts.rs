@@ -27,20 +27,12 @@ fn all_scripts() -> BTreeMap<String, Vec<String>> {
     let spec = member("etcd1", "/var/lib/etcd");
     let context = ProgramContext {
         run: "r1",
-        journal: JournalRecords {
-            turn: 2,
-            offset: 100,
-            text: "{}\n",
-            summary: "{}",
-        },
+        journal: JournalRecords { turn: 2, offset: 100, text: "{}\n", summary: "{}" },
         ..context(&spec)
     };
     let key = PartKey {
         name: "1.0".to_owned(),
-        wait_for: Some(ForwardOrder {
-            step: 1,
-            timeout_ms: 5_000,
-        }),
+        wait_for: Some(ForwardOrder { step: 1, timeout_ms: 5_000 }),
     };
     let mut all = BTreeMap::from([
         ("probe".to_owned(), probes(&context, &spec)),
@@ -62,17 +54,10 @@ fn probes(context: &ProgramContext<'_>, spec: &MemberSpec) -> Vec<String> {
     let mut request = everything(spec);
     request.fresh_packages = true;
     request.copies = Some(CopyQuery::new(spec, CopySearch::Complete));
-    let spec = &MemberSpec {
-        config: request.files[0].path.clone(),
-        ..spec.clone()
-    };
+    let spec = &MemberSpec { config: request.files[0].path.clone(), ..spec.clone() };
     let named = NamedFiles::default();
     let compile = |containers| {
-        let member = ProbedMember {
-            spec,
-            is_alone: false,
-            containers,
-        };
+        let member = ProbedMember { spec, is_alone: false, containers };
         let (tools, system) = (KnownTools::new(), KnownSystem::default());
         runbook_host::probe(context, &request, Some(member), &tools, &system, &named).unwrap()
     };
@@ -113,9 +98,7 @@ fn orders(context: &ProgramContext<'_>, key: &PartKey) -> Vec<String> {
             ..file(3, 1 << 20, false)
         }),
     ];
-    let reboot = RebootMode::Start {
-        control_boot_id: "b1",
-    };
+    let reboot = RebootMode::Start { control_boot_id: "b1" };
     let several: Vec<_> = files.iter().enumerate().collect();
     vec![
         runbook_host::detached(context, key, &several, 1_500).unwrap(),
@@ -153,11 +136,7 @@ fn disk_readers(context: &ProgramContext<'_>, spec: &MemberSpec) -> Vec<String> 
     };
     let known = [
         runbook_host::KnownData::Database("1-2".to_owned()),
-        runbook_host::KnownData::Log {
-            name: "0-0.wal".to_owned(),
-            length: 9,
-            checksum: 3,
-        },
+        runbook_host::KnownData::Log { name: "0-0.wal".to_owned(), length: 9, checksum: 3 },
     ];
     let scripts = [
         runbook_host::send_data(context, spec, DatabasePart::Stamp, Some(7), &known),
@@ -175,24 +154,14 @@ fn disk_readers(context: &ProgramContext<'_>, spec: &MemberSpec) -> Vec<String> 
 
 fn inspections(context: &ProgramContext<'_>) -> Vec<String> {
     let pair = ["/pki/peer.crt", "/pki/peer.key"].map(str::to_owned);
-    let endpoint = Endpoint {
-        address: "10.0.0.2".to_owned(),
-        port: 2380,
-    };
+    let endpoint = Endpoint { address: "10.0.0.2".to_owned(), port: 2380 };
     let tests = [
         Test::Files(MemberFiles::default()),
         Test::StartFiles(MemberFiles::default()),
         Test::Parents(texts(["/var", "/var/lib"])),
         Test::Unit,
-        Test::Program {
-            path: "/usr/bin/etcd".to_owned(),
-            flags: texts(["--name=etcd1"]),
-        },
-        Test::Keys {
-            pairs: vec![pair.clone()],
-            program: None,
-            definition: Vec::new(),
-        },
+        Test::Program { path: "/usr/bin/etcd".to_owned(), flags: texts(["--name=etcd1"]) },
+        Test::Keys { pairs: vec![pair.clone()], program: None, definition: Vec::new() },
         Test::Handshake {
             peer: HostName::new("etcd2"),
             peer_pid: None,
@@ -200,11 +169,8 @@ fn inspections(context: &ProgramContext<'_>) -> Vec<String> {
             pair,
         },
     ];
-    let on_host = |test| HostTest {
-        subject: Subject::Unit,
-        test,
-        inputs: texts(["/etc/etcd/etcd.conf"]),
-    };
+    let on_host =
+        |test| HostTest { subject: Subject::Unit, test, inputs: texts(["/etc/etcd/etcd.conf"]) };
     let request = TestRequest {
         pid: Some(7),
         unit: "etcd".to_owned(),
@@ -213,10 +179,8 @@ fn inspections(context: &ProgramContext<'_>) -> Vec<String> {
         tests: tests.map(on_host).to_vec(),
         ..TestRequest::default()
     };
-    let answers = TestAnswers {
-        tests: [(Subject::Unit, Answer::Good)].into(),
-        ..TestAnswers::default()
-    };
+    let answers =
+        TestAnswers { tests: [(Subject::Unit, Answer::Good)].into(), ..TestAnswers::default() };
     let passed = PassedTests::from_answers(&request, &answers, &[]);
     let compile = |passed| runbook_host::member_tests(context, &request, passed).unwrap();
     vec![compile(None), compile(Some(&passed))]
@@ -224,18 +188,13 @@ fn inspections(context: &ProgramContext<'_>) -> Vec<String> {
 
 fn preconditions(context: &ProgramContext<'_>) -> String {
     let mut all = vec![
-        Precondition::NoData {
-            data_dir: "/var/lib/etcd".to_owned(),
-        },
+        Precondition::NoData { data_dir: "/var/lib/etcd".to_owned() },
         Precondition::FirstCommand {
             unit: "etcd".to_owned(),
             written: texts(["/etc/etcd/etcd.conf"]),
         },
         Precondition::Port {
-            endpoint: Endpoint {
-                address: "10.0.0.1".to_owned(),
-                port: 2380,
-            },
+            endpoint: Endpoint { address: "10.0.0.1".to_owned(), port: 2380 },
             spares_etcd: true,
         },
         Precondition::Trial(StartTrial {
@@ -247,9 +206,7 @@ fn preconditions(context: &ProgramContext<'_>) -> String {
         }),
     ];
     for (_, actions) in actions::by_topic() {
-        let of_actions = actions
-            .iter()
-            .flat_map(|action| precondition::preconditions(action, &[]));
+        let of_actions = actions.iter().flat_map(|action| precondition::preconditions(action, &[]));
         for precondition in of_actions {
             if !all.contains(&precondition) {
                 all.push(precondition);
@@ -262,9 +219,7 @@ fn preconditions(context: &ProgramContext<'_>) -> String {
 /// The names of all functions in the crate's `.sh` files.
 fn library_functions() -> BTreeSet<String> {
     let files = files_in("src", "sh");
-    let texts = files
-        .iter()
-        .map(|file| std::fs::read_to_string(file).unwrap());
+    let texts = files.iter().map(|file| std::fs::read_to_string(file).unwrap());
     let text: String = texts.collect();
     let names = text.lines().filter_map(function_name);
     names.map(str::to_owned).collect()
@@ -330,9 +285,7 @@ fn every_function_is_in_a_pinned_script() {
     let mut missing = library_functions();
     // The functions before a runbook's own command are on one line.
     let is_defined = |name: &str| {
-        ["\n", "; "]
-            .iter()
-            .any(|before| scripts.contains(&format!("{before}{name}() {{")))
+        ["\n", "; "].iter().any(|before| scripts.contains(&format!("{before}{name}() {{")))
     };
     missing.retain(|name| !is_defined(name));
     assert_eq!(missing, BTreeSet::new());

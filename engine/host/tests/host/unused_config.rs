@@ -16,9 +16,7 @@ dpkg_query() { printf ' %s\n' "etcd.conf ${md5%% *}" 'other 00'; }
 
 #[test]
 fn reports_only_an_unchanged_file_without_data() {
-    let scripts = SCRIPTS
-        .replace("/var/lib/etcd", "usual")
-        .replace("dpkg-query", "dpkg_query");
+    let scripts = SCRIPTS.replace("/var/lib/etcd", "usual").replace("dpkg-query", "dpkg_query");
     for (change, is_reported) in [
         ("", true),
         ("mkdir -p own configured usual/default", true),
@@ -35,17 +33,10 @@ fn reports_only_an_unchanged_file_without_data() {
             let script = format!(
                 "{scripts}{HOST}{change}\nPACKAGE_MANAGER={manager}\nunused_config etcd.conf own"
             );
-            let output = Command::new("sh")
-                .args(["-c", &script])
-                .current_dir(&dir)
-                .output()
-                .unwrap();
+            let output =
+                Command::new("sh").args(["-c", &script]).current_dir(&dir).output().unwrap();
             assert!(output.status.success(), "{output:?}");
-            assert_eq!(
-                output.stdout == b"etcd.conf",
-                is_reported,
-                "{manager}: {change}"
-            );
+            assert_eq!(output.stdout == b"etcd.conf", is_reported, "{manager}: {change}");
         }
     }
 }

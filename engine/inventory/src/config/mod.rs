@@ -136,25 +136,19 @@ impl AnsibleConfig {
 
     fn add(&mut self, name: &'static str, setting: Setting, process: &Process) {
         if let Some((_, only)) = FIXED.iter().find(|(fixed, _)| *fixed == name) {
-            let items = setting
-                .items()
-                .map(|i| i.trim_start_matches("ansible.builtin."));
+            let items = setting.items().map(|i| i.trim_start_matches("ansible.builtin."));
             if !items.eq(only.split(',')) {
                 let reason = format!("only `{name} = {only}` is supported");
                 self.ignore(setting.location, reason);
             }
         } else if name.starts_with("ansible_") {
             let text = match name {
-                "ansible_private_key_file" if !setting.text.is_empty() => process
-                    .resolve(&setting.text, &setting.base)
-                    .display()
-                    .to_string(),
+                "ansible_private_key_file" if !setting.text.is_empty() => {
+                    process.resolve(&setting.text, &setting.base).display().to_string()
+                }
                 _ => setting.text,
             };
-            let origin = Origin {
-                layer: Layer::Config,
-                location: setting.location,
-            };
+            let origin = Origin { layer: Layer::Config, location: setting.location };
             let var = Var::new(VarValue::from(Value::from(text)).into_data(), origin);
             self.defaults.insert(name.to_owned(), var);
         } else {
@@ -209,19 +203,13 @@ impl AnsibleConfig {
         let listed = listed.iter().map(|id| VaultId::parse(id, resolve));
         let file = self.path("vault_password_file", process);
         let prompt = self.is_on("ask_vault_pass").then(VaultId::prompt);
-        listed
-            .chain(file.map(VaultId::of_file))
-            .chain(prompt)
-            .collect()
+        listed.chain(file.map(VaultId::of_file)).chain(prompt).collect()
     }
 
     /// The variables of the environment that are read and aren't secrets.
     pub fn public_variables() -> impl Iterator<Item = &'static str> {
         let is_public = |known: &&Known| !is_secret_name(known.name);
-        let places = SETTINGS
-            .iter()
-            .filter(is_public)
-            .flat_map(|k| k.places.split(' '));
+        let places = SETTINGS.iter().filter(is_public).flat_map(|k| k.places.split(' '));
         let variables = places.filter(|place| !place.contains('.'));
         variables.chain(["ANSIBLE_CONFIG"])
     }

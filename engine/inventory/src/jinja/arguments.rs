@@ -10,9 +10,7 @@ pub struct Arguments {
 
 impl Arguments {
     pub fn all(&self) -> impl Iterator<Item = &Value> {
-        self.positional
-            .iter()
-            .chain(self.named.iter().map(|(_, value)| value))
+        self.positional.iter().chain(self.named.iter().map(|(_, value)| value))
     }
 
     pub fn check_defined(&self) -> Outcome<()> {
@@ -35,8 +33,7 @@ impl Arguments {
 
     /// For a parameter whose default is `None`.
     pub fn unless_none(&mut self, name: &str) -> Option<Value> {
-        self.optional(name)
-            .filter(|value| !matches!(value, Value::None))
+        self.optional(name).filter(|value| !matches!(value, Value::None))
     }
 
     pub fn or(&mut self, name: &str, default: impl Into<Value>) -> Value {
@@ -48,8 +45,7 @@ impl Arguments {
     }
 
     pub fn required(&mut self, name: &str) -> Outcome {
-        self.optional(name)
-            .map_or_else(|| invalid("an argument is missing"), Ok)
+        self.optional(name).map_or_else(|| invalid("an argument is missing"), Ok)
     }
 
     pub fn rest(&mut self) -> Vec<Value> {
@@ -58,10 +54,7 @@ impl Arguments {
 
     /// Takes the named arguments, as the entries of a mapping.
     pub fn keywords(&mut self) -> Vec<(Value, Value)> {
-        self.named
-            .drain(..)
-            .map(|(name, value)| (name.into(), value))
-            .collect()
+        self.named.drain(..).map(|(name, value)| (name.into(), value)).collect()
     }
 
     pub fn finish(&self, callee: &str) -> Outcome<()> {

@@ -23,9 +23,7 @@ impl Budget {
     pub fn spend(&self, steps: usize) -> Outcome<()> {
         self.spent.set(self.spent.get().saturating_add(steps));
         match self.is_used_up() {
-            true => Err(Fault::Limit(
-                "it takes too many steps, or its values are too large",
-            )),
+            true => Err(Fault::Limit("it takes too many steps, or its values are too large")),
             false => Ok(()),
         }
     }
@@ -100,9 +98,7 @@ impl Budget {
 
 pub const fn check_depth(depth: usize) -> Outcome<()> {
     match depth > VALUE_DEPTH {
-        true => Err(Fault::Limit(
-            "its value contains itself, or is nested too deeply",
-        )),
+        true => Err(Fault::Limit("its value contains itself, or is nested too deeply")),
         false => Ok(()),
     }
 }

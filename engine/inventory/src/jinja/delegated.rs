@@ -8,9 +8,7 @@ use super::{Arguments, Outcome, Value, invalid};
 
 pub fn filter(name: &str, value: &Value, arguments: &mut Arguments) -> Outcome {
     let operands = operands(value, arguments)?;
-    let result = Environment::new()
-        .empty_state()
-        .apply_filter(name, &operands);
+    let result = Environment::new().empty_state().apply_filter(name, &operands);
     match result.map(serde_json::to_value) {
         Ok(Ok(json)) => Ok((&json).into()),
         _ => misuse(name),
@@ -19,9 +17,7 @@ pub fn filter(name: &str, value: &Value, arguments: &mut Arguments) -> Outcome {
 
 pub fn test(name: &str, value: &Value, arguments: &mut Arguments) -> Outcome<bool> {
     let operands = operands(value, arguments)?;
-    let result = Environment::new()
-        .empty_state()
-        .perform_test(name, &operands);
+    let result = Environment::new().empty_state().perform_test(name, &operands);
     result.or_else(|_| misuse(name))
 }
 
@@ -33,16 +29,10 @@ fn operands(value: &Value, arguments: &mut Arguments) -> Outcome<Vec<minijinja::
         };
         Ok(Serde(value.to_json()?).into())
     };
-    [value]
-        .into_iter()
-        .chain(&arguments.rest())
-        .map(convert)
-        .collect()
+    [value].into_iter().chain(&arguments.rest()).map(convert).collect()
 }
 
 /// minijinja's own message may quote a value.
 fn misuse<T>(name: &str) -> Outcome<T> {
-    invalid(format!(
-        "`{name}` has the wrong number or kind of arguments"
-    ))
+    invalid(format!("`{name}` has the wrong number or kind of arguments"))
 }

@@ -53,9 +53,7 @@ impl<'a> Interpreter<'a> {
             Expr::Var(variable) => self.name(variable.id),
             Expr::Const(constant) => self.constant(&constant.value),
             Expr::List(list) => self.eval_all(&list.items).map(Value::from_iter),
-            Expr::Tuple(tuple) => self
-                .eval_all(&tuple.items)
-                .map(|all| Value::Tuple(all.into())),
+            Expr::Tuple(tuple) => self.eval_all(&tuple.items).map(|all| Value::Tuple(all.into())),
             Expr::Map(map) => self.map(map),
             Expr::GetAttr(field) => self.attribute(&field.expr, field.name),
             Expr::GetItem(item) => self.item(&item.expr, &item.subscript_expr),
@@ -71,8 +69,7 @@ impl<'a> Interpreter<'a> {
     }
 
     fn constant(&self, constant: &minijinja::Value) -> Outcome {
-        self.budget
-            .spend_on_text(constant.as_str().map_or(0, str::len))?;
+        self.budget.spend_on_text(constant.as_str().map_or(0, str::len))?;
         match serde_json::to_value(constant) {
             Ok(json) if json.is_null() == constant.is_none() => Ok((&json).into()),
             _ => unsupported("a number of this size"),
@@ -80,10 +77,7 @@ impl<'a> Interpreter<'a> {
     }
 
     fn own(&self, name: &str) -> Option<Value> {
-        self.frames
-            .iter()
-            .rev()
-            .find_map(|names| names.borrow().get(name).cloned())
+        self.frames.iter().rev().find_map(|names| names.borrow().get(name).cloned())
     }
 
     fn name(&mut self, name: &'a str) -> Outcome {
@@ -141,11 +135,7 @@ impl<'a> Interpreter<'a> {
             Some(expression) => self.eval(expression),
             None => Ok(Value::None),
         };
-        let bounds = [
-            bound(&slice.start)?,
-            bound(&slice.stop)?,
-            bound(&slice.step)?,
-        ];
+        let bounds = [bound(&slice.start)?, bound(&slice.stop)?, bound(&slice.step)?];
         operators::slice(&value, &bounds)
     }
 
@@ -199,9 +189,7 @@ impl<'a> Interpreter<'a> {
         if self.outside.is_tracing() {
             self.eval_all(choice.false_expr.iter().chain([&choice.true_expr]))?;
         }
-        let holds = self
-            .choosing(|this| this.eval(&choice.test_expr))?
-            .is_true()?;
+        let holds = self.choosing(|this| this.eval(&choice.test_expr))?.is_true()?;
         match &choice.false_expr {
             _ if holds => self.eval(&choice.true_expr),
             Some(otherwise) => self.eval(otherwise),
@@ -310,9 +298,7 @@ impl<'a> Interpreter<'a> {
             other => other,
         };
         let mut arguments = self.arguments(&call.args)?;
-        arguments
-            .named
-            .extend(caller.map(|body| ("caller".to_owned(), body)));
+        arguments.named.extend(caller.map(|body| ("caller".to_owned(), body)));
         let name = match &call.expr {
             Expr::Var(function) => function.id,
             _ => "macro",

@@ -105,10 +105,8 @@ fn convert(value: &Foreign, depth: usize, budget: &Budget) -> Outcome {
     match value.kind() {
         ValueKind::Undefined => Ok(Value::no_item()),
         ValueKind::None | ValueKind::Bool | ValueKind::Number | ValueKind::String => {
-            serde_json::to_value(value).map_or_else(
-                |_| invalid("a number is too large"),
-                |json| Ok((&json).into()),
-            )
+            serde_json::to_value(value)
+                .map_or_else(|_| invalid("a number is too large"), |json| Ok((&json).into()))
         }
         ValueKind::Seq | ValueKind::Iterable => {
             let items: Vec<_> = items().map(|item| inner(&item)).collect::<Outcome<_>>()?;
@@ -119,12 +117,7 @@ fn convert(value: &Foreign, depth: usize, budget: &Budget) -> Outcome {
             })
         }
         ValueKind::Map => {
-            let entry = |key| {
-                Ok((
-                    inner(&key)?,
-                    inner(&value.get_item(&key).unwrap_or_default())?,
-                ))
-            };
+            let entry = |key| Ok((inner(&key)?, inner(&value.get_item(&key).unwrap_or_default())?));
             Value::map(items().map(entry).collect::<Outcome<Vec<_>>>()?)
         }
         _ => invalid("a value isn't text, a number, a list or a mapping"),

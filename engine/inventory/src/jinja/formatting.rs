@@ -8,16 +8,8 @@ use super::{Arguments, Budget, Outcome, Value, invalid, operators, unsupported};
 
 /// The value must be settled.
 pub fn repr(value: &Value) -> Outcome<String> {
-    let items = || {
-        Outcome::Ok(
-            value
-                .items()?
-                .iter()
-                .map(repr)
-                .collect::<Outcome<Vec<_>>>()?
-                .join(", "),
-        )
-    };
+    let items =
+        || Outcome::Ok(value.items()?.iter().map(repr).collect::<Outcome<Vec<_>>>()?.join(", "));
     Ok(match value {
         Value::None => "None".to_owned(),
         Value::Bool(true) => "True".to_owned(),
@@ -49,11 +41,7 @@ fn float_text(number: f64) -> String {
 }
 
 fn quoted(text: &str) -> String {
-    let quote = if text.contains('\'') && !text.contains('"') {
-        '"'
-    } else {
-        '\''
-    };
+    let quote = if text.contains('\'') && !text.contains('"') { '"' } else { '\'' };
     let mut out = String::from(quote);
     for c in text.chars() {
         match (c, u32::from(c)) {
@@ -97,23 +85,13 @@ pub fn indented_json(value: &Value, sorts_keys: bool, indent: Option<usize>) -> 
     Ok(match value {
         Value::Float(number) => float_text(*number),
         Value::List(_) | Value::Tuple(_) | Value::Range(_) => {
-            format!(
-                "[{}]",
-                joined(value.items()?.iter().map(inner).collect::<Outcome<_>>()?)
-            )
+            format!("[{}]", joined(value.items()?.iter().map(inner).collect::<Outcome<_>>()?))
         }
         Value::Map(_) => {
             let entries = value.entries()?;
-            let entries = if sorts_keys {
-                operators::sorted(entries, false)?
-            } else {
-                entries
-            };
+            let entries = if sorts_keys { operators::sorted(entries, false)? } else { entries };
             let entry = |(k, v): &_| Ok(format!("{}: {}", inner(&json_key(k)?.into())?, inner(v)?));
-            format!(
-                "{{{}}}",
-                joined(entries.iter().map(entry).collect::<Outcome<_>>()?)
-            )
+            format!("{{{}}}", joined(entries.iter().map(entry).collect::<Outcome<_>>()?))
         }
         other => {
             let mut out = String::new();
@@ -130,10 +108,7 @@ pub fn indented_json(value: &Value, sorts_keys: bool, indent: Option<usize>) -> 
 
 /// Formats one text or number by a field such as `%03d` or `{:>8}`.
 fn field(style: FormatStyle, field: &str, value: &Value, budget: &Budget) -> Outcome<String> {
-    for width in field
-        .split(|c: char| !c.is_ascii_digit())
-        .filter(|w| !w.is_empty())
-    {
+    for width in field.split(|c: char| !c.is_ascii_digit()).filter(|w| !w.is_empty()) {
         budget.spend_on_text(width.parse().unwrap_or(usize::MAX))?;
     }
     budget.measure(value)?;
@@ -184,12 +159,8 @@ pub fn percent(text: &str, values: &Value, budget: &Budget) -> Outcome {
             (Some('f' | 'F' | 'e' | 'E' | 'g' | 'G'), _) => Value::Float(value.float()?),
             _ => return unsupported("a field of its format"),
         };
-        out += &field(
-            FormatStyle::Printf,
-            &format!("%{}", &after[..=flags.len()]),
-            &value,
-            budget,
-        )?;
+        out +=
+            &field(FormatStyle::Printf, &format!("%{}", &after[..=flags.len()]), &value, budget)?;
         rest = &end[1..];
     }
     if !values.is_mapping() {
@@ -245,12 +216,7 @@ pub fn braces(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome
             Value::Text(_) | Value::Float(_) => value,
             other => Value::Int(other.int()?),
         };
-        out += &field(
-            FormatStyle::StrFormat,
-            &format!("{{:{layout}}}"),
-            &value,
-            budget,
-        )?;
+        out += &field(FormatStyle::StrFormat, &format!("{{:{layout}}}"), &value, budget)?;
         rest = after;
     }
     Ok((out + rest).into())
@@ -262,22 +228,17 @@ fn typed_layout(layout: &str, number: f64) -> Outcome<String> {
         .rsplit_once('.')
         .and_then(|(start, digits)| Some((start, digits.parse::<u8>().ok()?.max(1))));
     let (start, text, limit) = match given {
-        Some((start, digits)) => (
-            start,
-            format!("{number:.*e}", usize::from(digits - 1)),
-            i32::from(digits - 1),
-        ),
+        Some((start, digits)) => {
+            (start, format!("{number:.*e}", usize::from(digits - 1)), i32::from(digits - 1))
+        }
         None => (layout, format!("{number:e}"), 16),
     };
-    let Some((digits, Ok(exponent))) = text
-        .split_once('e')
-        .map(|(digits, exponent)| (digits, exponent.parse::<i32>()))
+    let Some((digits, Ok(exponent))) =
+        text.split_once('e').map(|(digits, exponent)| (digits, exponent.parse::<i32>()))
     else {
         return unsupported("a number that isn't finite");
     };
-    let places = digits
-        .split_once('.')
-        .map_or(0, |(_, places)| places.trim_end_matches('0').len());
+    let places = digits.split_once('.').map_or(0, |(_, places)| places.trim_end_matches('0').len());
     Ok(if (-4..limit).contains(&exponent) {
         format!("{start}.{}f", (places as i32 - exponent).max(1))
     } else {
@@ -287,6 +248,5 @@ fn typed_layout(layout: &str, number: f64) -> Outcome<String> {
 
 /// A part of a path such as `users.0.name`.
 pub fn path_key(part: &str) -> Value {
-    part.parse::<usize>()
-        .map_or_else(|_| part.into(), Value::from)
+    part.parse::<usize>().map_or_else(|_| part.into(), Value::from)
 }

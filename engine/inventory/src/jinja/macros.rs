@@ -28,11 +28,7 @@ impl<'a> Interpreter<'a> {
         const STEPS_PER_FRAME: usize = 32;
         self.budget.spend(self.frames.len() * STEPS_PER_FRAME)?;
         let index = Rc::new(self.closures.len());
-        self.closures.push(Closure {
-            index: Rc::clone(&index),
-            body,
-            frames: self.frames.clone(),
-        });
+        self.closures.push(Closure { index: Rc::clone(&index), body, frames: self.frames.clone() });
         Ok(Value::Macro(index))
     }
 
@@ -40,22 +36,17 @@ impl<'a> Interpreter<'a> {
         let Value::Macro(index) = value else {
             return None;
         };
-        self.closures
-            .get(**index)
-            .filter(|own| Rc::ptr_eq(&own.index, index))
+        self.closures.get(**index).filter(|own| Rc::ptr_eq(&own.index, index))
     }
 
     pub fn macro_attribute(&self, owner: &Value, name: &str) -> Outcome {
         match (self.closure(owner).map(|closure| closure.body), name) {
             (Some(Body::Macro(definition)), "name") => Ok(definition.name.into()),
             (Some(Body::Macro(definition)), "arguments") => {
-                let names = definition
-                    .args
-                    .iter()
-                    .filter_map(|argument| match argument {
-                        Expr::Var(variable) => Some(Value::from(variable.id)),
-                        _ => None,
-                    });
+                let names = definition.args.iter().filter_map(|argument| match argument {
+                    Expr::Var(variable) => Some(Value::from(variable.id)),
+                    _ => None,
+                });
                 Ok(Value::Tuple(names.collect::<Vec<_>>().into()))
             }
             (_, "caller") => unsupported("`.caller` of a macro"),
@@ -99,9 +90,7 @@ impl<'a> Interpreter<'a> {
         if text.contains("caller") {
             self.set(
                 "caller",
-                arguments
-                    .keyword("caller")
-                    .unwrap_or_else(|| Value::undefined("caller")),
+                arguments.keyword("caller").unwrap_or_else(|| Value::undefined("caller")),
             );
         }
         let required = definition.args.len() - definition.defaults.len();
@@ -109,10 +98,7 @@ impl<'a> Interpreter<'a> {
             let Expr::Var(parameter) = parameter else {
                 continue;
             };
-            let value = match (
-                arguments.optional(parameter.id),
-                index.checked_sub(required),
-            ) {
+            let value = match (arguments.optional(parameter.id), index.checked_sub(required)) {
                 (Some(value), _) => value,
                 (None, Some(at)) => self.eval(&definition.defaults[at])?,
                 (None, None) => Value::undefined(parameter.id),

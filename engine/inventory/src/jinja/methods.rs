@@ -41,10 +41,7 @@ pub fn call(owner: &Value, name: &str, mut arguments: Arguments, budget: &Budget
         }
         (Value::Map(_) | Value::Names(_), _) => of_mapping(owner, name, &mut arguments)?,
         (Value::Namespace(_), "cycle") if !arguments.positional.is_empty() => {
-            let index = owner
-                .get(&"index0".into())?
-                .unwrap_or(Value::None)
-                .count()?;
+            let index = owner.get(&"index0".into())?.unwrap_or(Value::None).count()?;
             let choices = arguments.rest();
             choices[index % choices.len()].clone()
         }
@@ -75,9 +72,7 @@ fn changed(state: &Value, arguments: &mut Arguments, budget: &Budget) -> Outcome
     };
     budget.note_change(list);
     let now = Value::from_iter(arguments.rest());
-    Ok(position(&last.replace(vec![now.clone()]), &now)?
-        .is_none()
-        .into())
+    Ok(position(&last.replace(vec![now.clone()]), &now)?.is_none().into())
 }
 
 fn find(list: &Value, wanted: &Value) -> Outcome<usize> {
@@ -116,21 +111,9 @@ fn of_list(
         }
         "reverse" => items.borrow_mut().reverse(),
         "sort" => {
-            let is_reversed = arguments
-                .keyword("reverse")
-                .map_or(Ok(0), |flag| flag.int())?
-                != 0;
-            let keyed = list
-                .items()?
-                .into_iter()
-                .map(|item| (item, Value::None))
-                .collect();
-            items.replace(
-                sorted(keyed, is_reversed)?
-                    .into_iter()
-                    .map(|pair| pair.0)
-                    .collect(),
-            );
+            let is_reversed = arguments.keyword("reverse").map_or(Ok(0), |flag| flag.int())? != 0;
+            let keyed = list.items()?.into_iter().map(|item| (item, Value::None)).collect();
+            items.replace(sorted(keyed, is_reversed)?.into_iter().map(|pair| pair.0).collect());
         }
         _ => return unknown("method", &format!("{name} of a list")),
     }

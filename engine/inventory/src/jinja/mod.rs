@@ -110,7 +110,5 @@ fn mandatory(fault: Fault) -> Fault {
 /// Filters, tests and lookups also have names in Ansible's own collections.
 pub fn short_name(name: &str) -> &str {
     let short = name.strip_prefix("ansible.builtin.");
-    short
-        .or(name.strip_prefix("ansible.legacy."))
-        .unwrap_or(name)
+    short.or(name.strip_prefix("ansible.legacy.")).unwrap_or(name)
 }

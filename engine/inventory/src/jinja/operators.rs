@@ -35,11 +35,7 @@ pub fn binary(operator: Operator, left: &Value, right: &Value, budget: &Budget) 
         }
         _ if left.is_number() && right.is_number() => arithmetic(operator, left, right)?,
         _ => {
-            return invalid(format!(
-                "it calculates with {} and {}",
-                left.kind(),
-                right.kind()
-            ));
+            return invalid(format!("it calculates with {} and {}", left.kind(), right.kind()));
         }
     })
 }
@@ -61,17 +57,11 @@ fn repeat(value: &Value, times: usize, budget: &Budget) -> Outcome {
     let items = value.lazy_items()?;
     let length = items.len().saturating_mul(times);
     budget.spend(length)?;
-    Ok(like(
-        value,
-        items.iter().cycle().take(length).cloned().collect(),
-    ))
+    Ok(like(value, items.iter().cycle().take(length).cloned().collect()))
 }
 
 pub fn whole(number: Option<i128>) -> Outcome {
-    number.map_or_else(
-        || unsupported("a number of this size"),
-        |n| Ok(Value::Int(n)),
-    )
+    number.map_or_else(|| unsupported("a number of this size"), |n| Ok(Value::Int(n)))
 }
 
 pub fn fraction(number: f64) -> Outcome {
@@ -104,11 +94,7 @@ fn arithmetic(operator: Operator, left: &Value, right: &Value) -> Outcome {
         }
     }
     let rest = x % y;
-    let rest = if rest * y < 0.0 {
-        rest + y
-    } else {
-        rest.copysign(y)
-    };
+    let rest = if rest * y < 0.0 { rest + y } else { rest.copysign(y) };
     fraction(match operator {
         Operator::Add => x + y,
         Operator::Sub => x - y,
@@ -140,10 +126,7 @@ fn is_in_list(wanted: &Value, list: &Value) -> Outcome<bool> {
     let wanted = wanted.settled().map_err(super::mandatory)?;
     let items = list.lazy_items()?.into_iter().map(Value::forced);
     for item in items.collect::<Outcome<Vec<_>>>()? {
-        if settled_equal(
-            &item.defined()?.settled().map_err(super::mandatory)?,
-            &wanted,
-        )? {
+        if settled_equal(&item.defined()?.settled().map_err(super::mandatory)?, &wanted)? {
             return Ok(true);
         }
     }
@@ -166,15 +149,9 @@ fn settled_equal(left: &Value, right: &Value) -> Outcome<bool> {
         _ if left.length()? != right.length()? => return Ok(false),
         (Value::Map(_), _) => {
             let entries = left.entries()?.into_iter();
-            entries
-                .map(|(key, value)| Ok((value, right.get(&key)?)))
-                .collect::<Outcome<_>>()?
+            entries.map(|(key, value)| Ok((value, right.get(&key)?))).collect::<Outcome<_>>()?
         }
-        _ => left
-            .items()?
-            .into_iter()
-            .zip(right.items()?.into_iter().map(Some))
-            .collect(),
+        _ => left.items()?.into_iter().zip(right.items()?.into_iter().map(Some)).collect(),
     };
     for (own, other) in pairs {
         if !other.map_or(Ok(false), |other| settled_equal(&own, &other))? {
@@ -212,19 +189,10 @@ pub fn sorted(mut keyed: Vec<(Value, Value)>, is_reversed: bool) -> Outcome<Vec<
     }
     let second = sorted(keyed.split_off(keyed.len() / 2), is_reversed)?;
     let mut second = second.into_iter().peekable();
-    let comes_first = if is_reversed {
-        Ordering::Greater
-    } else {
-        Ordering::Less
-    };
+    let comes_first = if is_reversed { Ordering::Greater } else { Ordering::Less };
     let mut all = Vec::new();
     for item in sorted(keyed, is_reversed)? {
-        while second
-            .peek()
-            .map(|next| order(&next.0, &item.0))
-            .transpose()?
-            == Some(comes_first)
-        {
+        while second.peek().map(|next| order(&next.0, &item.0)).transpose()? == Some(comes_first) {
             all.extend(second.next());
         }
         all.push(item);
@@ -254,20 +222,14 @@ pub fn contains(container: &Value, wanted: &Value) -> Outcome<bool> {
 /// `owner.name`. In Python, a method hides a key of the same name.
 pub fn attribute(owner: &Value, name: &str) -> Outcome {
     match methods::exists(owner, name) {
-        true => invalid(format!(
-            "`.{name}` is a method: call it, or write `['{name}']` for a key"
-        )),
+        true => invalid(format!("`.{name}` is a method: call it, or write `['{name}']` for a key")),
         false => item(owner, &name.into()),
     }
 }
 
 /// Counts from the end if the index is negative.
 pub fn index_in(length: usize, index: i128) -> Option<usize> {
-    let index = if index < 0 {
-        index + length as i128
-    } else {
-        index
-    };
+    let index = if index < 0 { index + length as i128 } else { index };
     usize::try_from(index).ok().filter(|index| *index < length)
 }
 
@@ -283,9 +245,9 @@ pub fn item(owner: &Value, key: &Value) -> Outcome {
         (Value::Tuple(items) | Value::Range(items), _) => {
             at(items.len()).map(|at| items[at].clone())
         }
-        (Value::Text(text), _) => at(owner.length()?)
-            .and_then(|at| text.chars().nth(at))
-            .map(|c| c.to_string().into()),
+        (Value::Text(text), _) => {
+            at(owner.length()?).and_then(|at| text.chars().nth(at)).map(|c| c.to_string().into())
+        }
         _ => owner.get(key)?,
     };
     match (found, owner, key) {
@@ -314,11 +276,7 @@ pub fn slice(value: &Value, [start, stop, step]: &[Value; 3]) -> Outcome {
         Value::Map(_) | Value::Names(_) | Value::Blank => return value.mismatch("a list"),
         _ => {}
     }
-    let given = |bound: &Value| {
-        (!matches!(bound, Value::None))
-            .then(|| bound.int())
-            .transpose()
-    };
+    let given = |bound: &Value| (!matches!(bound, Value::None)).then(|| bound.int()).transpose();
     let (length, step) = (value.length()? as i128, given(step)?.unwrap_or(1));
     let (first, end) = match step {
         0 => return invalid("the step of a slice is 0"),
@@ -327,18 +285,12 @@ pub fn slice(value: &Value, [start, stop, step]: &[Value; 3]) -> Outcome {
     };
     let within =
         |at: i128| (if at < 0 { at + length } else { at }).clamp(first.min(end), first.max(end));
-    let indexes = steps(
-        given(start)?.map_or(first, within),
-        given(stop)?.map_or(end, within),
-        step,
-    );
+    let indexes =
+        steps(given(start)?.map_or(first, within), given(stop)?.map_or(end, within), step);
     if let Value::Text(text) = value {
         let letters = Vec::from_iter(text.chars());
         return Ok(String::from_iter(indexes.map(|at| letters[at as usize])).into());
     }
     let items = value.lazy_items()?;
-    Ok(like(
-        value,
-        indexes.map(|at| items[at as usize].clone()).collect(),
-    ))
+    Ok(like(value, indexes.map(|at| items[at as usize].clone()).collect()))
 }

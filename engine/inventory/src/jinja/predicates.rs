@@ -37,10 +37,7 @@ fn comparison(name: &str) -> Option<Operator> {
 type Predicate = fn(&Value, &mut Arguments, &Budget) -> Outcome<bool>;
 
 fn holds(name: &str, value: &Value, arguments: &mut Arguments, budget: &Budget) -> Outcome<bool> {
-    arguments
-        .all()
-        .chain([value])
-        .try_for_each(|value| budget.measure(value))?;
+    arguments.all().chain([value]).try_for_each(|value| budget.measure(value))?;
     if let Some(operator) = comparison(name) {
         let other = arguments.required("")?;
         // Unlike the operators, these tests stumble over any undefined item.
@@ -113,17 +110,11 @@ fn is_same(one: &Value, other: &Value) -> Outcome<bool> {
 }
 
 fn leaves(value: &Value, divisor: &Value, rest: i128, budget: &Budget) -> Outcome<bool> {
-    equal(
-        &binary(Operator::Rem, value, divisor, budget)?,
-        &Value::Int(rest),
-    )
+    equal(&binary(Operator::Rem, value, divisor, budget)?, &Value::Int(rest))
 }
 
 fn version(value: &Value, arguments: &mut Arguments, budget: &Budget) -> Outcome<bool> {
-    let (other, operator) = (
-        arguments.required("version")?,
-        arguments.or("operator", "eq"),
-    );
+    let (other, operator) = (arguments.required("version")?, arguments.or("operator", "eq"));
     let operator = match operator.text()? {
         "=" => Some(Operator::Eq),
         "<>" => Some(Operator::Ne),
@@ -145,11 +136,7 @@ fn version_parts(version: &Value) -> Outcome {
     }
     let letters = Vec::from_iter(version.printed()?.chars());
     let class = |c: &char| (c.is_ascii_digit(), c.is_ascii_lowercase(), *c == '.');
-    let parts = letters
-        .chunk_by(|a, b| class(a) == class(b))
-        .map(String::from_iter);
+    let parts = letters.chunk_by(|a, b| class(a) == class(b)).map(String::from_iter);
     let parts = parts.filter(|part| !part.starts_with('.'));
-    Ok(parts
-        .map(|part| part.parse().map_or_else(|_| part.into(), Value::Int))
-        .collect())
+    Ok(parts.map(|part| part.parse().map_or_else(|_| part.into(), Value::Int)).collect())
 }

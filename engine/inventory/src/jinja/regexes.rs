@@ -47,10 +47,7 @@ fn translate(pattern: &str, end: &str) -> Outcome<String> {
             '[' => out += &translate_class(&mut letters)?,
             '$' => out += end,
             '*' | '+' | '?' | '^' if rest.starts_with('*') => return Err(refusal()),
-            '(' if rest
-                .strip_prefix("?<")
-                .is_some_and(|name| !name.starts_with(['=', '!'])) =>
-            {
+            '(' if rest.strip_prefix("?<").is_some_and(|name| !name.starts_with(['=', '!'])) => {
                 return Err(refusal());
             }
             _ => out.push(c),
@@ -92,11 +89,7 @@ fn translate_class(letters: &mut std::str::Chars<'_>) -> Outcome<String> {
 }
 
 fn literal(c: char) -> String {
-    if c == ' ' {
-        r"\x20".to_owned()
-    } else {
-        regex::escape(c.encode_utf8(&mut [0; 4]))
-    }
+    if c == ' ' { r"\x20".to_owned() } else { regex::escape(c.encode_utf8(&mut [0; 4])) }
 }
 
 impl<'a> Search<'a> {
@@ -106,18 +99,10 @@ impl<'a> Search<'a> {
         flags: &mut Arguments,
         budget: &'a Budget,
     ) -> Outcome<Self> {
-        let case = if flags.flag("ignorecase")? {
-            "(?i)"
-        } else {
-            ""
-        };
+        let case = if flags.flag("ignorecase")? { "(?i)" } else { "" };
         let lines = if flags.flag("multiline")? { "(?m)" } else { "" };
         // Python's `$` also matches before a newline at the very end.
-        let end = if text.ends_with('\n') {
-            r"(?=$|\n\z)"
-        } else {
-            "$"
-        };
+        let end = if text.ends_with('\n') { r"(?=$|\n\z)" } else { "$" };
         let mut search = Self {
             pattern: format!("{case}{lines}{}", translate(pattern.text()?, end)?),
             compiled: Default::default(),
@@ -167,11 +152,7 @@ impl<'a> Search<'a> {
             return Ok(found.and_then(|found| {
                 let whole = found.get(0)?;
                 let groups = (0..self.groups.len()).map(|index| Some(found.get(index)?.as_str()));
-                Some(Found {
-                    start: whole.start(),
-                    end: whole.end(),
-                    groups: groups.collect(),
-                })
+                Some(Found { start: whole.start(), end: whole.end(), groups: groups.collect() })
             }));
         }
         Err(Fault::Limit("a regular expression takes too many steps"))
@@ -183,8 +164,7 @@ impl<'a> Search<'a> {
         let (mut all, mut at, mut was_empty) = (Vec::new(), 0, false);
         while all.len() < most && !(was_empty && at == self.text.len()) {
             // Each search may read all the remaining text.
-            self.budget
-                .spend(8 * self.groups.len() + (self.text.len() - at) / 64)?;
+            self.budget.spend(8 * self.groups.len() + (self.text.len() - at) / 64)?;
             match (self.find(at, was_empty)?, self.text[at..].chars().next()) {
                 (Some(found), _) => {
                     (at, was_empty) = (found.end, found.start == found.end);
@@ -200,15 +180,9 @@ impl<'a> Search<'a> {
     /// The group that a text refers to after its backslash, as `1` or `g<name>`, and the rest.
     fn group<'t>(&self, text: &'t str) -> Outcome<(usize, &'t str)> {
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-        let named = text
-            .strip_prefix("g<")
-            .and_then(|rest| rest.split_once('>'));
+        let named = text.strip_prefix("g<").and_then(|rest| rest.split_once('>'));
         let (name, rest) = named.unwrap_or(text.split_at(digits));
-        let by_name = || {
-            self.groups
-                .iter()
-                .position(|known| known.as_deref() == Some(name))
-        };
+        let by_name = || self.groups.iter().position(|known| known.as_deref() == Some(name));
         match name.parse().ok().or_else(by_name) {
             Some(index) if index < self.groups.len() => Ok((index, rest)),
             _ => invalid("a backslash doesn't refer to a group of the regular expression"),
@@ -227,12 +201,7 @@ impl<'a> Search<'a> {
                 Some(c) if !c.is_ascii_alphanumeric() => ("\\", after),
                 _ => {
                     let (index, after) = self.group(after)?;
-                    (
-                        found
-                            .and_then(|found| found.groups[index])
-                            .unwrap_or_default(),
-                        after,
-                    )
+                    (found.and_then(|found| found.groups[index]).unwrap_or_default(), after)
                 }
             };
             self.budget.spend_on_text(part.len())?;
@@ -264,24 +233,14 @@ pub fn is_match(
 }
 
 pub fn replace(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome {
-    let (pattern, with) = (
-        arguments.required("pattern")?,
-        arguments.or("replacement", ""),
-    );
+    let (pattern, with) = (arguments.required("pattern")?, arguments.or("replacement", ""));
     let search = Search::new(text, &pattern, arguments, budget)?;
     let count = arguments.or("count", 0_usize);
-    let most = if count.int()? == 0 {
-        usize::MAX
-    } else {
-        count.count()?
-    };
+    let most = if count.int()? == 0 { usize::MAX } else { count.count()? };
     // A wrong replacement is an error even without a match.
     search.expand(with.text()?, None, &mut String::new())?;
     let (mut out, mut at) = (String::new(), 0);
-    let (all, expected) = (
-        search.all(most)?,
-        arguments.or("mandatory_count", 0_usize).int()?,
-    );
+    let (all, expected) = (search.all(most)?, arguments.or("mandatory_count", 0_usize).int()?);
     if expected != 0 && expected != all.len() as i128 {
         return invalid("the number of matches differs from `mandatory_count`");
     }
@@ -297,20 +256,16 @@ pub fn replace(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcom
 pub fn search(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome {
     let (pattern, groups) = (arguments.required("regex")?, arguments.rest());
     let search = Search::new(text, &pattern, arguments, budget)?;
-    let index = |group: &Value| {
-        Ok(search
-            .group(group.text()?.strip_prefix('\\').unwrap_or_default())?
-            .0)
-    };
+    let index =
+        |group: &Value| Ok(search.group(group.text()?.strip_prefix('\\').unwrap_or_default())?.0);
     let groups = groups.iter().map(index).collect::<Outcome<Vec<_>>>()?;
     budget.spend_on_text(groups.len().saturating_mul(text.len()))?;
     Ok(match search.find(0, false)? {
         None => Value::None,
         Some(found) if groups.is_empty() => text[found.start..found.end].into(),
-        Some(found) => groups
-            .iter()
-            .map(|at| found.groups[*at].map_or(Value::None, Value::from))
-            .collect(),
+        Some(found) => {
+            groups.iter().map(|at| found.groups[*at].map_or(Value::None, Value::from)).collect()
+        }
     })
 }
 
@@ -331,12 +286,6 @@ pub fn find_all(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outco
 }
 
 pub fn escape(text: &str) -> String {
-    let backslash = |c| {
-        "()[]{}?*+-|^$\\.&~# \t\n\r\x0b\x0c"
-            .contains(c)
-            .then_some('\\')
-    };
-    text.chars()
-        .flat_map(|c| backslash(c).into_iter().chain([c]))
-        .collect()
+    let backslash = |c| "()[]{}?*+-|^$\\.&~# \t\n\r\x0b\x0c".contains(c).then_some('\\');
+    text.chars().flat_map(|c| backslash(c).into_iter().chain([c])).collect()
 }

@@ -37,43 +37,19 @@ pub fn call(text: &str, name: &str, arguments: &mut Arguments, budget: &Budget) 
         "format" => formatting::braces(text, arguments, budget)?,
         "replace" => {
             let (old, new) = (arguments.required("")?, arguments.required("")?);
-            replace(
-                text,
-                old.text()?,
-                new.text()?,
-                arguments.optional(""),
-                budget,
-            )?
+            replace(text, old.text()?, new.text()?, arguments.optional(""), budget)?
         }
         "join" => {
             let items = arguments.required("")?.items()?;
-            join(
-                &items.iter().map(Value::text).collect::<Outcome<Vec<_>>>()?,
-                text,
-                budget,
-            )?
+            join(&items.iter().map(Value::text).collect::<Outcome<Vec<_>>>()?, text, budget)?
         }
         "startswith" | "endswith" => {
             let given = arguments.required("")?;
-            let parts = if let Value::Tuple(_) = given {
-                given.items()?
-            } else {
-                vec![given]
-            };
+            let parts = if let Value::Tuple(_) = given { given.items()? } else { vec![given] };
             let fits = |part| {
-                if name == "endswith" {
-                    text.ends_with(part)
-                } else {
-                    text.starts_with(part)
-                }
+                if name == "endswith" { text.ends_with(part) } else { text.starts_with(part) }
             };
-            parts
-                .iter()
-                .map(Value::text)
-                .collect::<Outcome<Vec<_>>>()?
-                .into_iter()
-                .any(fits)
-                .into()
+            parts.iter().map(Value::text).collect::<Outcome<Vec<_>>>()?.into_iter().any(fits).into()
         }
         "count" | "find" | "rfind" | "index" | "rindex" | "partition" | "rpartition"
         | "removeprefix" | "removesuffix" => search(text, name, arguments.required("")?.text()?)?,
@@ -123,10 +99,7 @@ pub fn strip(text: &str, name: &str, letters: Option<Value>) -> Outcome {
 
 /// A negative number means no limit.
 fn limit(given: Option<Value>) -> Outcome<usize> {
-    Ok(given
-        .map_or(Ok(-1), |n| n.int())?
-        .try_into()
-        .unwrap_or(usize::MAX))
+    Ok(given.map_or(Ok(-1), |n| n.int())?.try_into().unwrap_or(usize::MAX))
 }
 
 fn split(text: &str, is_from_end: bool, arguments: &mut Arguments) -> Outcome {
@@ -192,12 +165,7 @@ fn pad(text: &str, name: &str, arguments: &mut Arguments, budget: &Budget) -> Ou
         "rjust" => gap,
         _ => gap / 2 + (gap & width & 1),
     };
-    Ok(format!(
-        "{}{text}{}",
-        fill.text()?.repeat(left),
-        fill.text()?.repeat(gap - left)
-    )
-    .into())
+    Ok(format!("{}{text}{}", fill.text()?.repeat(left), fill.text()?.repeat(gap - left)).into())
 }
 
 pub fn replace(text: &str, old: &str, new: &str, count: Option<Value>, budget: &Budget) -> Outcome {
@@ -213,11 +181,7 @@ pub fn join(parts: &[impl std::borrow::Borrow<str>], separator: &str, budget: &B
 
 fn search(text: &str, name: &str, part: &str) -> Outcome {
     let three = |parts: [&str; 3]| Value::Tuple(parts.map(Value::from).into());
-    let found = if name.starts_with('r') {
-        text.rfind(part)
-    } else {
-        text.find(part)
-    };
+    let found = if name.starts_with('r') { text.rfind(part) } else { text.find(part) };
     Ok(match (name, found) {
         ("count", _) => text.matches(part).count().into(),
         ("removeprefix", _) => text.strip_prefix(part).unwrap_or(text).into(),

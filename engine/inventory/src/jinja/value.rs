@@ -48,10 +48,7 @@ pub struct Fixed {
 
 impl<T: Into<Rc<[Value]>>> From<T> for Fixed {
     fn from(items: T) -> Self {
-        Self {
-            items: items.into(),
-            is_group: false,
-        }
+        Self { items: items.into(), is_group: false }
     }
 }
 
@@ -112,9 +109,7 @@ impl From<&Json> for Value {
 
 impl<T: Into<Value>> FromIterator<T> for Value {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
-        Self::List(Rc::new(RefCell::new(
-            items.into_iter().map(Into::into).collect(),
-        )))
+        Self::List(Rc::new(RefCell::new(items.into_iter().map(Into::into).collect())))
     }
 }
 
@@ -136,17 +131,12 @@ impl Value {
     }
 
     pub fn group(name: Self, items: Self) -> Self {
-        Self::Tuple(Fixed {
-            items: [name, items].into(),
-            is_group: true,
-        })
+        Self::Tuple(Fixed { items: [name, items].into(), is_group: true })
     }
 
     pub fn record<'a>(fields: impl IntoIterator<Item = (&'a str, Self)>) -> Self {
         let entry = |(name, value): (&str, Self)| (format!("'{name}"), (name.into(), value));
-        Self::Map(Rc::new(RefCell::new(
-            fields.into_iter().map(entry).collect(),
-        )))
+        Self::Map(Rc::new(RefCell::new(fields.into_iter().map(entry).collect())))
     }
 
     pub fn map(pairs: impl IntoIterator<Item = (Self, Self)>) -> Outcome {
@@ -169,11 +159,7 @@ impl Value {
             return self.mismatch("a mapping that can be changed");
         };
         let hash = key.hash_key()?;
-        entries
-            .borrow_mut()
-            .entry(hash)
-            .or_insert((key, Self::None))
-            .1 = value;
+        entries.borrow_mut().entry(hash).or_insert((key, Self::None)).1 = value;
         Ok(())
     }
 
@@ -186,13 +172,7 @@ impl Value {
             Self::Float(number) => (number + 0.0).to_string(),
             Self::Tuple(_) => {
                 let part = |item: &Self| item.hash_key().map(|key| format!("{}:{key}", key.len()));
-                format!(
-                    "({}",
-                    self.items()?
-                        .iter()
-                        .map(part)
-                        .collect::<Outcome<String>>()?
-                )
+                format!("({}", self.items()?.iter().map(part).collect::<Outcome<String>>()?)
             }
             _ => return self.mismatch("a key"),
         })
@@ -219,10 +199,7 @@ impl Value {
     }
 
     pub fn mismatch<T>(&self, expected: &str) -> Outcome<T> {
-        invalid(format!(
-            "it has {} where it needs {expected}",
-            self.defined()?.kind()
-        ))
+        invalid(format!("it has {} where it needs {expected}", self.defined()?.kind()))
     }
 
     pub fn defined(&self) -> Outcome<&Self> {
@@ -323,9 +300,7 @@ impl Value {
 
     pub fn items(&self) -> Outcome<Vec<Self>> {
         let items = self.lazy_items()?.into_iter();
-        items
-            .map(|item| item.forced()?.defined().cloned())
-            .collect()
+        items.map(|item| item.forced()?.defined().cloned()).collect()
     }
 
     pub fn entries(&self) -> Outcome<Vec<(Self, Self)>> {
@@ -357,9 +332,7 @@ impl Value {
             Self::List(items) => items.borrow().iter().map(Self::copied).collect(),
             Self::Map(entries) => {
                 let mut entries = entries.borrow().clone();
-                entries
-                    .values_mut()
-                    .for_each(|entry| entry.1 = entry.1.copied());
+                entries.values_mut().for_each(|entry| entry.1 = entry.1.copied());
                 Self::Map(Rc::new(RefCell::new(entries)))
             }
             other => other.clone(),
@@ -383,10 +356,7 @@ impl Value {
         match self {
             Self::Tuple(tuple) if !is_final || tuple.is_group => {
                 let items = self.items()?.into_iter().map(inner);
-                Ok(Self::Tuple(Fixed {
-                    items: items.collect::<Outcome<_>>()?,
-                    ..*tuple
-                }))
+                Ok(Self::Tuple(Fixed { items: items.collect::<Outcome<_>>()?, ..*tuple }))
             }
             Self::List(_) | Self::Tuple(_) => {
                 self.items()?.into_iter().filter(stays).map(inner).collect()
@@ -403,10 +373,7 @@ impl Value {
     /// The value must be settled.
     pub fn to_json(&self) -> Outcome<Json> {
         let number = |number: Option<serde_json::Number>| {
-            number.map_or_else(
-                || unsupported("a number of this size"),
-                |n| Ok(Json::Number(n)),
-            )
+            number.map_or_else(|| unsupported("a number of this size"), |n| Ok(Json::Number(n)))
         };
         match self {
             Self::None => Ok(Json::Null),
@@ -417,9 +384,7 @@ impl Value {
             Self::List(_) | Self::Tuple(_) => self.items()?.iter().map(Self::to_json).collect(),
             Self::Map(_) => {
                 let entries = self.entries()?.into_iter();
-                entries
-                    .map(|(k, v)| Ok((formatting::json_key(&k)?, v.to_json()?)))
-                    .collect()
+                entries.map(|(k, v)| Ok((formatting::json_key(&k)?, v.to_json()?))).collect()
             }
             other => other.mismatch("text, a number, a list or a mapping"),
         }

@@ -28,17 +28,11 @@ fn is_collection(value: &Value) -> bool {
 
 fn entries(map: &Value, style: Style) -> Outcome<Vec<(Value, Value)>> {
     let entries = map.entries()?;
-    if entries.iter().any(|(key, _)| {
-        key.text()
-            .is_ok_and(|key| key.is_empty() || key.len() > 120)
-    }) {
+    if entries.iter().any(|(key, _)| key.text().is_ok_and(|key| key.is_empty() || key.len() > 120))
+    {
         return unsupported("YAML with an empty or very long key");
     }
-    if style.sorts_keys {
-        operators::sorted(entries, false)
-    } else {
-        Ok(entries)
-    }
+    if style.sorts_keys { operators::sorted(entries, false) } else { Ok(entries) }
 }
 
 /// None if the value needs lines of its own.
@@ -48,35 +42,18 @@ fn inline(value: &Value, style: Style) -> Outcome<Option<String>> {
     }
     let (brackets, items) = if value.is_mapping() {
         let entries = entries(value, style)?.into_iter();
-        (
-            ["{", "}"],
-            entries
-                .map(|(key, item)| (Some(key), item))
-                .collect::<Vec<_>>(),
-        )
+        (["{", "}"], entries.map(|(key, item)| (Some(key), item)).collect::<Vec<_>>())
     } else {
-        (
-            ["[", "]"],
-            value
-                .items()?
-                .into_iter()
-                .map(|item| (None, item))
-                .collect(),
-        )
+        (["[", "]"], value.items()?.into_iter().map(|item| (None, item)).collect())
     };
-    if items
-        .iter()
-        .any(|(_, item)| !style.has_brackets || is_collection(item))
-    {
+    if items.iter().any(|(_, item)| !style.has_brackets || is_collection(item)) {
         return Ok(None);
     }
     let texts = items.iter().map(|(key, item)| match key {
         Some(key) => Ok(format!("{}: {}", scalar(key, true)?, scalar(item, true)?)),
         None => scalar(item, true),
     });
-    Ok(Some(
-        brackets.join(&texts.collect::<Outcome<Vec<_>>>()?.join(", ")),
-    ))
+    Ok(Some(brackets.join(&texts.collect::<Outcome<Vec<_>>>()?.join(", "))))
 }
 
 fn block(value: &Value, style: Style) -> Outcome<Vec<String>> {
@@ -91,11 +68,7 @@ fn block(value: &Value, style: Style) -> Outcome<Vec<String>> {
             }
             lines.push(format!("{key}:"));
             let margin = if item.is_mapping() { &margin } else { "" };
-            lines.extend(
-                block(&item, style)?
-                    .iter()
-                    .map(|line| format!("{margin}{line}")),
-            );
+            lines.extend(block(&item, style)?.iter().map(|line| format!("{margin}{line}")));
         }
         return Ok(lines);
     }
@@ -127,10 +100,7 @@ fn scalar(value: &Value, in_brackets: bool) -> Outcome<String> {
         };
     };
     if text.contains(is_special) {
-        return Ok(format!(
-            "\"{}\"",
-            text.chars().map(escaped).collect::<String>()
-        ));
+        return Ok(format!("\"{}\"", text.chars().map(escaped).collect::<String>()));
     }
     Ok(if needs_quotes(text, in_brackets) {
         format!("'{}'", text.replace('\'', "''"))
@@ -158,16 +128,11 @@ fn needs_quotes(text: &str, in_brackets: bool) -> bool {
     let spaced = format!("{text} ");
     is_date
         || yaml_scalar::plain(text).as_str() != Some(text)
-        || matches!(
-            &*text.trim_start_matches(['+', '-']).to_lowercase(),
-            ".inf" | ".nan"
-        )
+        || matches!(&*text.trim_start_matches(['+', '-']).to_lowercase(), ".inf" | ".nan")
         || matches!(text, "=" | "<<")
         || text.starts_with(|c| " #,[]{}&*!|>'\"%@`".contains(c))
         || text.ends_with(' ')
-        || ["- ", "? ", "---", "..."]
-            .iter()
-            .any(|start| spaced.starts_with(start))
+        || ["- ", "? ", "---", "..."].iter().any(|start| spaced.starts_with(start))
         || spaced.contains(": ")
         || text.contains(" #")
         || in_brackets && text.contains(|c| ",?[]{}:".contains(c))

@@ -86,13 +86,7 @@ impl InventoryBuilder {
     /// Returns the group. Creates it if it's new.
     pub fn add_group(&mut self, name: &str) -> &mut Group {
         if !self.groups.contains_key(name) {
-            self.groups.insert(
-                name.to_owned(),
-                Group {
-                    priority: 1,
-                    ..Group::default()
-                },
-            );
+            self.groups.insert(name.to_owned(), Group { priority: 1, ..Group::default() });
         }
         &mut self.groups[name]
     }
@@ -107,13 +101,7 @@ impl InventoryBuilder {
     /// Adds a host to a group. Like Ansible, ignores the port if the host already exists.
     pub fn add_host(&mut self, name: &str, group: &str, port: Option<u64>, location: &Location) {
         if let Some(reason) = invalid_name(name) {
-            self.report(
-                ProblemKind::HostName {
-                    name: printable(name),
-                    reason,
-                },
-                location.clone(),
-            );
+            self.report(ProblemKind::HostName { name: printable(name), reason }, location.clone());
             return;
         }
         if self.is_full() {
@@ -125,12 +113,7 @@ impl InventoryBuilder {
         if let Some(host) = self.hosts.get(name) {
             let is_same = |v: &Var| v.value.as_u64() == port;
             if port.is_some() && !host.vars.get("ansible_port").is_some_and(is_same) {
-                self.report(
-                    ProblemKind::IgnoredPort {
-                        host: name.to_owned(),
-                    },
-                    location.clone(),
-                );
+                self.report(ProblemKind::IgnoredPort { host: name.to_owned() }, location.clone());
             }
         } else {
             let mut vars = Vars::new();
@@ -162,8 +145,7 @@ impl InventoryBuilder {
             return self.set_group_var(host, name, value, location);
         }
         if let Some(h) = self.hosts.get_mut(host) {
-            h.vars
-                .insert(name.to_owned(), Var::new(value, host_origin(location)));
+            h.vars.insert(name.to_owned(), Var::new(value, host_origin(location)));
         }
     }
 
@@ -177,22 +159,14 @@ impl InventoryBuilder {
             }
             return;
         }
-        let origin = Origin {
-            layer: Layer::Group(group.to_owned()),
-            location: location.clone(),
-        };
-        self.add_group(group)
-            .vars
-            .insert(name.to_owned(), Var::new(value, origin));
+        let origin = Origin { layer: Layer::Group(group.to_owned()), location: location.clone() };
+        self.add_group(group).vars.insert(name.to_owned(), Var::new(value, origin));
     }
 
     /// Makes one existing group a child of another.
     pub fn add_child(&mut self, parent: &str, child: &str, location: &Location) {
         if parent == child || self.is_ancestor(child, parent) {
-            let kind = ProblemKind::Cycle {
-                parent: parent.to_owned(),
-                child: child.to_owned(),
-            };
+            let kind = ProblemKind::Cycle { parent: parent.to_owned(), child: child.to_owned() };
             return self.report(kind, location.clone());
         }
         self.link(parent, child);
@@ -224,10 +198,7 @@ impl InventoryBuilder {
 }
 
 fn host_origin(location: &Location) -> Origin {
-    Origin {
-        layer: Layer::Host,
-        location: location.clone(),
-    }
+    Origin { layer: Layer::Host, location: location.clone() }
 }
 
 /// Why the name is invalid, if it is.

@@ -40,12 +40,8 @@ fn fill_ungrouped(builder: &mut InventoryBuilder) {
         .filter(|(name, _)| !matches!(name.as_str(), "all" | "ungrouped"))
         .flat_map(|(_, group)| group.hosts.iter().cloned())
         .collect();
-    let others: Vec<String> = builder
-        .hosts
-        .keys()
-        .filter(|h| !grouped.contains(*h))
-        .cloned()
-        .collect();
+    let others: Vec<String> =
+        builder.hosts.keys().filter(|h| !grouped.contains(*h)).cloned().collect();
     let ungrouped = builder.add_group("ungrouped");
     ungrouped.hosts.retain(|h| !grouped.contains(h));
     ungrouped.hosts.extend(others);
@@ -54,16 +50,10 @@ fn fill_ungrouped(builder: &mut InventoryBuilder) {
 /// Sets the length of each group's longest path from `all`. Ansible orders groups by it.
 fn set_depths(builder: &mut InventoryBuilder) {
     // Kahn's algorithm. There are no cycles: `add_child` refuses them.
-    let mut unvisited_parents: IndexMap<String, usize> = builder
-        .groups
-        .iter()
-        .map(|(n, g)| (n.clone(), g.parents.len()))
-        .collect();
-    let mut ready: Vec<String> = unvisited_parents
-        .iter()
-        .filter(|(_, n)| **n == 0)
-        .map(|(n, _)| n.clone())
-        .collect();
+    let mut unvisited_parents: IndexMap<String, usize> =
+        builder.groups.iter().map(|(n, g)| (n.clone(), g.parents.len())).collect();
+    let mut ready: Vec<String> =
+        unvisited_parents.iter().filter(|(_, n)| **n == 0).map(|(n, _)| n.clone()).collect();
     while let Some(name) = ready.pop() {
         let Some(group) = builder.groups.get(&name) else {
             continue;
@@ -85,11 +75,8 @@ fn set_depths(builder: &mut InventoryBuilder) {
 
 /// Sets each host's groups with all their ancestors, by depth, priority and name; `all` first.
 fn set_host_groups(builder: &mut InventoryBuilder) {
-    let mut groups_of: IndexMap<&str, IndexSet<&str>> = builder
-        .hosts
-        .keys()
-        .map(|h| (h.as_str(), IndexSet::new()))
-        .collect();
+    let mut groups_of: IndexMap<&str, IndexSet<&str>> =
+        builder.hosts.keys().map(|h| (h.as_str(), IndexSet::new())).collect();
     for (name, group) in &builder.groups {
         let mut with_ancestors: IndexSet<&str> = IndexSet::from([name.as_str()]);
         let mut next = 0;
@@ -105,12 +92,8 @@ fn set_host_groups(builder: &mut InventoryBuilder) {
             }
         }
     }
-    let rank = |g: &str| {
-        builder
-            .groups
-            .get(g)
-            .map(|group| (g != "all", group.depth, group.priority))
-    };
+    let rank =
+        |g: &str| builder.groups.get(g).map(|group| (g != "all", group.depth, group.priority));
     let sorted: Vec<Vec<String>> = groups_of
         .values()
         .map(|groups| {

@@ -21,11 +21,9 @@ struct ChildLine {
 pub fn read(input: &Arc<InputText>, builder: &mut InventoryBuilder) {
     let ini = ini::parse(input.text());
     let locate = |span| Location::new(input, span);
-    builder.problems.extend(
-        ini.problems
-            .into_iter()
-            .map(|(kind, span)| Problem::new(kind, locate(span))),
-    );
+    builder
+        .problems
+        .extend(ini.problems.into_iter().map(|(kind, span)| Problem::new(kind, locate(span))));
     let mut declared: IndexSet<String> = builder.groups.keys().cloned().collect();
     // A section may refer to groups that are declared further down: these are checked at the end.
     let mut children: Vec<ChildLine> = Vec::new();
@@ -42,17 +40,10 @@ pub fn read(input: &Arc<InputText>, builder: &mut InventoryBuilder) {
                 }
                 current = group;
             }
-            IniStatement::Hosts {
-                names,
-                port,
-                span,
-                vars,
-            } => {
+            IniStatement::Hosts { names, port, span, vars } => {
                 let location = locate(span);
-                let vars: Vec<_> = vars
-                    .into_iter()
-                    .map(|var| (var.name, var.value, locate(var.span)))
-                    .collect();
+                let vars: Vec<_> =
+                    vars.into_iter().map(|var| (var.name, var.value, locate(var.span))).collect();
                 for host in &names {
                     builder.add_host(host, &current, port, &location);
                     for (name, value, location) in &vars {
@@ -70,12 +61,7 @@ pub fn read(input: &Arc<InputText>, builder: &mut InventoryBuilder) {
             }
         }
     }
-    for ChildLine {
-        parent,
-        child,
-        location,
-    } in children
-    {
+    for ChildLine { parent, child, location } in children {
         if declared.contains(&child) {
             builder.add_child(&parent, &child, &location);
         } else {

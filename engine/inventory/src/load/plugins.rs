@@ -38,10 +38,7 @@ pub fn needs_ansible(path: &Path, files: &dyn InventoryFiles, context: &Context)
 
 /// The error for such a file if Ansible isn't installed.
 pub fn without_ansible(path: &Path) -> Problem {
-    Problem::new(
-        ProblemKind::NeedsAnsible,
-        Location::without_text(path.display().to_string()),
-    )
+    Problem::new(ProblemKind::NeedsAnsible, Location::without_text(path.display().to_string()))
 }
 
 /// Adds what Ansible finds in these sources. None if it isn't installed.
@@ -54,11 +51,7 @@ pub fn read(
     let contents = || sources.iter().filter_map(|path| files.read(path).ok());
     let has = |word| contents().any(|bytes| decode_lossy(&bytes).contains(word));
     let mut arguments = vec!["--list".to_owned(), "--export".to_owned()];
-    arguments.extend(
-        sources
-            .iter()
-            .map(|path| format!("--inventory={}", path.display())),
-    );
+    arguments.extend(sources.iter().map(|path| format!("--inventory={}", path.display())));
     let mut environment = vec![("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true")];
     // runbook reads `group_vars` itself, and so knows what in them was encrypted.
     let needs_vars = has("use_vars_plugins");

@@ -76,10 +76,7 @@ fn output_text(
     builder: &mut InventoryBuilder,
 ) -> Result<String, Problem> {
     let failed = |reason: String, stderr: &[u8]| {
-        let kind = ProblemKind::Script {
-            reason,
-            stderr: last_lines(stderr),
-        };
+        let kind = ProblemKind::Script { reason, stderr: last_lines(stderr) };
         Problem::new(kind, Location::without_text(name))
     };
     let output = output.map_err(|e| failed(format!("could not be run: {e}"), b""))?;
@@ -90,9 +87,7 @@ fn output_text(
         None => return Err(failed("was killed by a signal".into(), stderr)),
     }
     if !stderr.is_empty() {
-        let kind = ProblemKind::ScriptStderr {
-            stderr: last_lines(stderr),
-        };
+        let kind = ProblemKind::ScriptStderr { stderr: last_lines(stderr) };
         builder.report(kind, Location::without_text(name));
     }
     String::from_utf8(output.stdout)
@@ -102,37 +97,26 @@ fn output_text(
 fn parse(input: &Arc<InputText>) -> Result<YamlNode, Problem> {
     serde_json::from_str::<serde::de::IgnoredAny>(input.text()).map_err(|error| {
         let start = byte_offset(input.text(), error.line(), error.column());
-        let kind = ProblemKind::Json {
-            reason: json_reason(&error),
-        };
+        let kind = ProblemKind::Json { reason: json_reason(&error) };
         Problem::new(kind, Location::new(input, start..start + 1))
     })?;
     // JSON is YAML, and the YAML parser keeps positions.
-    yaml::parse(input.text())
-        .map(|document| document.root)
-        .map_err(|error| {
-            let reason = error.reason;
-            Problem::new(
-                ProblemKind::Json { reason },
-                Location::new(input, error.span),
-            )
-        })
+    yaml::parse(input.text()).map(|document| document.root).map_err(|error| {
+        let reason = error.reason;
+        Problem::new(ProblemKind::Json { reason }, Location::new(input, error.span))
+    })
 }
 
 /// The error without its position.
 fn json_reason(error: &serde_json::Error) -> String {
     let text = error.to_string();
-    text.rsplit_once(" at line ")
-        .map_or(text.clone(), |(reason, _)| reason.to_owned())
+    text.rsplit_once(" at line ").map_or(text.clone(), |(reason, _)| reason.to_owned())
 }
 
 /// `line` and `column` count from 1, and columns count bytes, as in `serde_json::Error`.
 fn byte_offset(text: &str, line: usize, column: usize) -> usize {
-    let line_start: usize = text
-        .split_inclusive('\n')
-        .take(line.saturating_sub(1))
-        .map(str::len)
-        .sum();
+    let line_start: usize =
+        text.split_inclusive('\n').take(line.saturating_sub(1)).map(str::len).sum();
     let mut offset = (line_start + column.saturating_sub(1)).min(text.len().saturating_sub(1));
     while !text.is_char_boundary(offset) {
         offset -= 1;
@@ -170,12 +154,7 @@ impl<'a> ScriptReader<'a> {
         has_templates: bool,
         builder: &'a mut InventoryBuilder,
     ) -> Self {
-        Self {
-            input,
-            builder,
-            hosts: IndexSet::new(),
-            has_templates,
-        }
+        Self { input, builder, hosts: IndexSet::new(), has_templates }
     }
 
     /// Returns the hosts whose variables have to be asked for.
@@ -195,10 +174,7 @@ impl<'a> ScriptReader<'a> {
         let Some(hostvars) = hostvars else {
             return Ok(self.hosts);
         };
-        let by_host: HashMap<_, _> = hostvars
-            .iter()
-            .map(|entry| (entry.0.key(), entry))
-            .collect();
+        let by_host: HashMap<_, _> = hostvars.iter().map(|entry| (entry.0.key(), entry)).collect();
         for host in std::mem::take(&mut self.hosts) {
             if let Some((key, vars)) = by_host.get(&host) {
                 self.read_host_vars(&host, key, vars);
@@ -220,8 +196,7 @@ impl<'a> ScriptReader<'a> {
 
     fn report_wrong_type(&mut self, what: &str, expected: &'static str, node: &YamlNode) {
         let location = self.location(node);
-        self.builder
-            .report(wrong_type(what, expected, node), location);
+        self.builder.report(wrong_type(what, expected, node), location);
     }
 
     /// The entries of `_meta.hostvars`: each host's variables.
@@ -312,8 +287,7 @@ impl<'a> ScriptReader<'a> {
         };
         for (key, value) in entries {
             let (value, location) = (self.value(value), self.location(key));
-            self.builder
-                .set_group_var(group, &key.key(), value, &location);
+            self.builder.set_group_var(group, &key.key(), value, &location);
         }
     }
 
@@ -325,8 +299,7 @@ impl<'a> ScriptReader<'a> {
         };
         for (key, value) in entries {
             let (value, location) = (self.value(value), self.location(key));
-            self.builder
-                .set_host_var(host, &key.key(), value, &location);
+            self.builder.set_host_var(host, &key.key(), value, &location);
         }
     }
 }

@@ -69,9 +69,8 @@ pub fn load_in(
         builder.group_all_hosts(MEMBER_GROUP);
     }
     let problems = std::mem::take(&mut builder.problems).into_iter();
-    let (mut warnings, errors): (Vec<_>, Vec<_>) = problems
-        .map(Problem::without_decrypted_text)
-        .partition(|p| p.kind.is_warning());
+    let (mut warnings, errors): (Vec<_>, Vec<_>) =
+        problems.map(Problem::without_decrypted_text).partition(|p| p.kind.is_warning());
     Errors::unless_empty(errors, ())?;
     groups::finish(&mut builder);
     if let Some(dir) = &context.playbook_dir
@@ -139,11 +138,7 @@ fn read_sources(
     builder: &mut InventoryBuilder,
 ) {
     let needs_ansible = |source: &&Source| plugins::needs_ansible(&source.path, files, context);
-    let for_ansible: Vec<&Path> = sources
-        .iter()
-        .filter(needs_ansible)
-        .map(|s| &*s.path)
-        .collect();
+    let for_ansible: Vec<&Path> = sources.iter().filter(needs_ansible).map(|s| &*s.path).collect();
     let enter = |path: &Path, builder: &mut InventoryBuilder| {
         let path = files.absolute(path);
         (builder.dir, builder.file) = (parent(&path), Some(path.into()));
@@ -152,11 +147,7 @@ fn read_sources(
         enter(first, builder);
         let is_meant =
             |s: &&Source| for_ansible.contains(&&*s.path) || !is_stray(s, files, context);
-        let paths: Vec<_> = sources
-            .iter()
-            .filter(is_meant)
-            .map(|s| s.path.clone())
-            .collect();
+        let paths: Vec<_> = sources.iter().filter(is_meant).map(|s| s.path.clone()).collect();
         if let Some(result) = plugins::read(&paths, files, context, builder) {
             return builder.problems.extend(result.err());
         }
@@ -192,9 +183,7 @@ fn read_sources(
     let is_enough =
         !builder.hosts.is_empty() && builder.problems.iter().all(|p| p.kind.is_warning());
     let skipped = skipped.into_iter();
-    builder
-        .problems
-        .extend(skipped.map(|p| if is_enough { p.into_warning() } else { p }));
+    builder.problems.extend(skipped.map(|p| if is_enough { p.into_warning() } else { p }));
 }
 
 /// Whether a file in a directory can't be read as an inventory, and doesn't look like one either.
@@ -210,9 +199,7 @@ fn is_stray(source: &Source, files: &dyn InventoryFiles, context: &Context) -> b
         let word = line.trim_start().trim_start_matches(['"', '{']);
         line.starts_with('[')
             || line.contains("ansible_")
-            || ["hosts", "children", "vars", "$ANSIBLE_VAULT"]
-                .iter()
-                .any(|w| word.starts_with(w))
+            || ["hosts", "children", "vars", "$ANSIBLE_VAULT"].iter().any(|w| word.starts_with(w))
     };
     if is_program(&bytes) && files.is_executable(&source.path)
         || decode_lossy(&bytes).lines().any(is_typical)
@@ -270,10 +257,8 @@ fn read_file(
     if files.is_executable(path) && files.read(path).is_ok_and(|bytes| is_program(&bytes)) {
         return script::read(path, files, builder);
     }
-    let extension = path
-        .extension()
-        .map(|e| e.to_string_lossy().to_lowercase())
-        .unwrap_or_default();
+    let extension =
+        path.extension().map(|e| e.to_string_lossy().to_lowercase()).unwrap_or_default();
     let input = read_text(path, files, &context.vaults)?;
     if let Some(listing) = script::parse_listing(&input) {
         return script::read_listing(&input, &listing, builder);
@@ -290,9 +275,7 @@ fn read_file(
     };
     *builder = before.clone();
     ini_inventory::read(&input, builder);
-    let ini_failed = builder.problems[before.problems.len()..]
-        .iter()
-        .any(|p| !p.kind.is_warning());
+    let ini_failed = builder.problems[before.problems.len()..].iter().any(|p| !p.kind.is_warning());
     if ini_failed && looks_like_yaml(input.text(), named_like_yaml) {
         *builder = before;
         return Err(yaml_error);
@@ -314,10 +297,7 @@ fn starts_with_plain_text(text: &str) -> bool {
 }
 
 fn looks_like_yaml(text: &str, named_like_yaml: bool) -> bool {
-    let first = text
-        .lines()
-        .map(str::trim)
-        .find(|l| !l.is_empty() && !l.starts_with(['#', ';']));
+    let first = text.lines().map(str::trim).find(|l| !l.is_empty() && !l.starts_with(['#', ';']));
     match first {
         Some(line) if line.starts_with('[') => false,
         Some(line) => {

@@ -35,9 +35,7 @@ impl VarsFile {
 
     /// Stands for the files in a directory that can't be listed.
     fn unreadable(path: &Path, layer: &Layer, error: &FileError) -> Arc<Self> {
-        let kind = ProblemKind::Unreadable {
-            reason: error.to_string(),
-        };
+        let kind = ProblemKind::Unreadable { reason: error.to_string() };
         let problem = Problem::new(kind, Location::without_text(path.display().to_string()));
         Arc::new(Self {
             path: path.to_owned(),
@@ -62,12 +60,7 @@ impl VarsFile {
             }
         };
         let layer = layer.clone();
-        Self {
-            path,
-            layer,
-            vault,
-            vars,
-        }
+        Self { path, layer, vault, vars }
     }
 
     pub fn vars(&self, vaults: &Vaults) -> Result<&Vars, &Problem> {
@@ -84,14 +77,11 @@ pub fn read(dir: &Path, files: &dyn InventoryFiles, builder: &mut InventoryBuild
     let group_vars = VarsDir::open(dir.join("group_vars"), files);
     for (name, group) in &mut builder.groups {
         let layer = Layer::GroupFile(name.clone());
-        group
-            .files
-            .push(group_vars.read(name, &layer, &mut builder.problems));
+        group.files.push(group_vars.read(name, &layer, &mut builder.problems));
     }
     let host_vars = VarsDir::open(dir.join("host_vars"), files);
     for (name, host) in &mut builder.hosts {
-        host.files
-            .extend(host_vars.read(name, &Layer::HostFile, &mut builder.problems));
+        host.files.extend(host_vars.read(name, &Layer::HostFile, &mut builder.problems));
     }
 }
 
@@ -109,11 +99,7 @@ impl<'a> VarsDir<'a> {
             Some(PathKind::Dir) => files.list_dir(&path),
             _ => Ok(Vec::new()),
         };
-        Self {
-            path,
-            names: names.map(HashSet::from_iter),
-            files,
-        }
+        Self { path, names: names.map(HashSet::from_iter), files }
     }
 
     /// Reads the first of NAME, NAME.yml, NAME.yaml and NAME.json that exists. If it's a directory,
@@ -158,18 +144,15 @@ fn find_files(
     if depth > MAX_DEPTH {
         return Err((dir.to_owned(), FileError("nested too deeply".to_owned())));
     }
-    let mut names = files
-        .list_dir(dir)
-        .map_err(|error| (dir.to_owned(), error))?;
+    let mut names = files.list_dir(dir).map_err(|error| (dir.to_owned(), error))?;
     names.sort_unstable();
     for name in names {
         if name.starts_with('.') || name.ends_with('~') {
             continue;
         }
         let path = dir.join(&name);
-        let extension = path
-            .extension()
-            .map_or(String::new(), |e| format!(".{}", e.to_string_lossy()));
+        let extension =
+            path.extension().map_or(String::new(), |e| format!(".{}", e.to_string_lossy()));
         match files.kind(&path) {
             Some(PathKind::Dir) if extension.is_empty() => {
                 find_files(&path, depth + 1, files, found)?;
@@ -188,9 +171,7 @@ pub fn parse_vars(
     warnings: &mut Vec<Problem>,
 ) -> Result<Vars, Problem> {
     let document = yaml::parse(input.text()).map_err(|error| {
-        let kind = ProblemKind::Yaml {
-            reason: error.reason,
-        };
+        let kind = ProblemKind::Yaml { reason: error.reason };
         Problem::new(kind, Location::new(input, error.span)).without_decrypted_text()
     })?;
     let root = &document.root;
@@ -207,10 +188,8 @@ pub fn parse_vars(
         Problem::new(kind, Location::new(input, span.clone()))
     }));
     let vars = entries.iter().map(|(key, value)| {
-        let origin = Origin {
-            layer: layer.clone(),
-            location: Location::new(input, value_span(key, value)),
-        };
+        let origin =
+            Origin { layer: layer.clone(), location: Location::new(input, value_span(key, value)) };
         (key.key(), Var::new(value.var_value(), origin))
     });
     Ok(vars.collect())

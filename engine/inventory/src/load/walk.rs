@@ -15,9 +15,8 @@ use crate::problem_kind::ProblemKind;
 /// Maximum nesting of inventory directories.
 const MAX_DEPTH: usize = 16;
 /// Ansible skips files with these endings, unless its settings name others.
-const SKIPPED_ENDINGS: [&str; 12] = [
-    ".pyc", ".pyo", ".swp", ".bak", "~", ".rpm", ".md", ".txt", ".rst", ".orig", ".cfg", ".retry",
-];
+const SKIPPED_ENDINGS: [&str; 12] =
+    [".pyc", ".pyo", ".swp", ".bak", "~", ".rpm", ".md", ".txt", ".rst", ".orig", ".cfg", ".retry"];
 
 pub struct Walk<'a> {
     files: &'a dyn InventoryFiles,
@@ -34,16 +33,10 @@ impl<'a> Walk<'a> {
         const PATTERNS: &str = "inventory_ignore_patterns";
         let patterns = config.list(PATTERNS).unwrap_or_default();
         let valid: Vec<Regex> = patterns.iter().filter_map(|p| Regex::new(p).ok()).collect();
-        if let Some(setting) = config
-            .get(PATTERNS)
-            .filter(|_| valid.len() < patterns.len())
-        {
+        if let Some(setting) = config.get(PATTERNS).filter(|_| valid.len() < patterns.len()) {
             let reason =
                 "a pattern is invalid, or looks around or back, which runbook can't".to_owned();
-            warnings.push(Problem::new(
-                ProblemKind::Ignored { reason },
-                setting.location.clone(),
-            ));
+            warnings.push(Problem::new(ProblemKind::Ignored { reason }, setting.location.clone()));
         }
         let endings = config.list("inventory_ignore_extensions");
         Self {
@@ -58,10 +51,7 @@ impl<'a> Walk<'a> {
         let path = dir.display().to_string();
         let problem = |kind| Problem::new(kind, Location::without_text(path.clone()));
         let unreadable = |reason: String| problem(ProblemKind::Unreadable { reason });
-        let mut names = self
-            .files
-            .list_dir(dir)
-            .map_err(|e| unreadable(e.to_string()))?;
+        let mut names = self.files.list_dir(dir).map_err(|e| unreadable(e.to_string()))?;
         if depth >= MAX_DEPTH {
             return Err(unreadable("nested too deeply".into()));
         }
@@ -98,9 +88,7 @@ impl<'a> Walk<'a> {
             Some("credentials") => name.ends_with(".creds"),
             _ => false,
         };
-        self.files
-            .list_dir(dir)
-            .is_ok_and(|names| names.iter().any(is_output))
+        self.files.list_dir(dir).is_ok_and(|names| names.iter().any(is_output))
     }
 }
 
@@ -109,17 +97,11 @@ fn is_own_data(path: &Path, kind: PathKind, files: &dyn InventoryFiles) -> bool 
     let is_backup_file = |name: &String| name.starts_with("snapshot.db");
     let is_backup_name = |name: &str| name.starts_with("pruned-") || name.contains("Z-r");
     match kind {
-        PathKind::File => files
-            .read(path)
-            .is_ok_and(|bytes| is_key_file(&decode_lossy(&bytes))),
+        PathKind::File => files.read(path).is_ok_and(|bytes| is_key_file(&decode_lossy(&bytes))),
         PathKind::Dir => {
-            path.file_name()
-                .and_then(|name| name.to_str())
-                .is_some_and(is_backup_name)
+            path.file_name().and_then(|name| name.to_str()).is_some_and(is_backup_name)
                 && files.list_dir(path).is_ok_and(|names| {
-                    names
-                        .iter()
-                        .any(|name| name == "manifest.json" || is_backup_file(name))
+                    names.iter().any(|name| name == "manifest.json" || is_backup_file(name))
                 })
         }
     }

@@ -19,9 +19,7 @@ const SECTIONS: [&str; 3] = ["hosts", "vars", "children"];
 /// returns an error and adds nothing.
 pub fn read(input: &Arc<InputText>, builder: &mut InventoryBuilder) -> Result<(), Problem> {
     let document = yaml::parse(input.text()).map_err(|error| {
-        let kind = ProblemKind::Yaml {
-            reason: error.reason,
-        };
+        let kind = ProblemKind::Yaml { reason: error.reason };
         Problem::new(kind, Location::new(input, error.span))
     })?;
     let root = &document.root;
@@ -33,10 +31,7 @@ pub fn read(input: &Arc<InputText>, builder: &mut InventoryBuilder) -> Result<()
         }
     };
     for (span, key) in document.duplicate_keys {
-        builder.report(
-            ProblemKind::DuplicateKey { key },
-            Location::new(input, span),
-        );
+        builder.report(ProblemKind::DuplicateKey { key }, Location::new(input, span));
     }
     let mut reader = YamlReader { input, builder };
     for (name, body) in groups {
@@ -46,11 +41,7 @@ pub fn read(input: &Arc<InputText>, builder: &mut InventoryBuilder) -> Result<()
 }
 
 pub(super) fn wrong_type(what: &str, expected: &'static str, node: &YamlNode) -> ProblemKind {
-    ProblemKind::WrongType {
-        what: what.to_owned(),
-        expected,
-        found: node.kind(),
-    }
+    ProblemKind::WrongType { what: what.to_owned(), expected, found: node.kind() }
 }
 
 /// Where messages about a variable point: at a scalar value, or at the name of a collection.
@@ -76,8 +67,7 @@ impl YamlReader<'_> {
         let group = match &name.data {
             Data::Scalar(Value::String(s)) if !s.is_empty() => s.clone(),
             _ => {
-                self.builder
-                    .report(wrong_type("a group name", "quoted text", name), location);
+                self.builder.report(wrong_type("a group name", "quoted text", name), location);
                 return None;
             }
         };
@@ -85,10 +75,7 @@ impl YamlReader<'_> {
             Data::Map(sections) => sections.as_slice(),
             Data::Scalar(Value::Null) => &[],
             _ => {
-                let kind = ProblemKind::IgnoredKey {
-                    key: group.clone(),
-                    suggestion: None,
-                };
+                let kind = ProblemKind::IgnoredKey { key: group.clone(), suggestion: None };
                 self.builder.report(kind, location);
                 return Some(group).filter(|g| self.builder.groups.contains_key(g));
             }
@@ -115,15 +102,11 @@ impl YamlReader<'_> {
                 let node = if value.span.is_empty() { key } else { value };
                 let what = format!("`{name}` of group `{group}`");
                 let location = self.location(node);
-                return self
-                    .builder
-                    .report(wrong_type(&what, "a mapping", value), location);
+                return self.builder.report(wrong_type(&what, "a mapping", value), location);
             }
             _ => {
-                let kind = ProblemKind::IgnoredKey {
-                    suggestion: nearest(&name, SECTIONS),
-                    key: name,
-                };
+                let kind =
+                    ProblemKind::IgnoredKey { suggestion: nearest(&name, SECTIONS), key: name };
                 let location = self.location(key);
                 return self.builder.report(kind, location);
             }
@@ -132,8 +115,7 @@ impl YamlReader<'_> {
             match name.as_str() {
                 "vars" => {
                     let location = Location::new(self.input, value_span(key, value));
-                    self.builder
-                        .set_group_var(group, &key.key(), value.var_value(), &location);
+                    self.builder.set_group_var(group, &key.key(), value.var_value(), &location);
                 }
                 "children" => {
                     if let Some(child) = self.read_group(key, value) {
@@ -153,9 +135,7 @@ impl YamlReader<'_> {
         }
         let location = self.location(name);
         let Data::Scalar(Value::String(text)) = &name.data else {
-            return self
-                .builder
-                .report(wrong_type("a host name", "quoted text", name), location);
+            return self.builder.report(wrong_type("a host name", "quoted text", name), location);
         };
         let (hosts, port) = match expand_hosts(text) {
             Ok(hosts) => hosts,
@@ -178,8 +158,7 @@ impl YamlReader<'_> {
             self.builder.add_host(host, group, port, &location);
             for (key, value) in vars {
                 let location = Location::new(self.input, value_span(key, value));
-                self.builder
-                    .set_host_var(host, &key.key(), value.var_value(), &location);
+                self.builder.set_host_var(host, &key.key(), value.var_value(), &location);
             }
         }
     }

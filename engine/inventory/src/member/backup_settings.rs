@@ -125,15 +125,9 @@ impl Inventory {
                 recipients.clone().any(|key| !key.is_empty()),
                 &mut problems,
             ),
-            recipients: recipients
-                .filter(|key| !key.is_empty())
-                .map(str::to_owned)
-                .collect(),
+            recipients: recipients.filter(|key| !key.is_empty()).map(str::to_owned).collect(),
             identity: identity.as_deref().map(local),
-            signing_key: signing_key
-                .as_deref()
-                .filter(|path| !path.is_empty())
-                .map(local),
+            signing_key: signing_key.as_deref().filter(|path| !path.is_empty()).map(local),
             signers: signers.as_deref().map(local),
             passphrase_file: passphrase_file.as_deref().map(local),
         };
@@ -170,10 +164,7 @@ impl Inventory {
                 values.extend(value);
                 if value == Some(true) {
                     if !is_encrypted && let Some(var) = self.var(host, name) {
-                        let kind = ProblemKind::Missing {
-                            name: "backup_recipients",
-                            reason,
-                        };
+                        let kind = ProblemKind::Missing { name: "backup_recipients", reason };
                         problems.push(Problem::new(kind, var.origin.location.clone()));
                     }
                     return Inclusion::Required;
@@ -184,10 +175,7 @@ impl Inventory {
                 Inclusion::Declined
             } else if !is_encrypted {
                 Inclusion::Unencrypted
-            } else if hosts
-                .iter()
-                .any(|host| self.hidden_by(host, name).is_some())
-            {
+            } else if hosts.iter().any(|host| self.hidden_by(host, name).is_some()) {
                 // The vault may say that the recipients must not get the CAs.
                 Inclusion::Hidden
             } else {
@@ -218,17 +206,11 @@ impl Inventory {
             let found = vars.text(&[name]);
             problems.append(&mut vars.problems);
             let (text, location) = match found {
-                Some(found) => (
-                    without_credentials(found.text),
-                    found.var.origin.location.clone(),
-                ),
+                Some(found) => (without_credentials(found.text), found.var.origin.location.clone()),
                 None => continue,
             };
             // Neither shown nor used.
-            if ["SECRET-KEY", "PRIVATE KEY"]
-                .iter()
-                .any(|key| text.contains(key))
-            {
+            if ["SECRET-KEY", "PRIVATE KEY"].iter().any(|key| text.contains(key)) {
                 let kind = ProblemKind::Value {
                     name: name.to_owned(),
                     expected: "no private key: keep it in a file of its own".to_owned(),

@@ -84,9 +84,8 @@ impl Inventory {
         group: &str,
         overrides: &Overrides,
     ) -> Result<MemberSpec, Errors> {
-        let (spec, problems) = self
-            .read_member(host, group, overrides)
-            .ok_or_else(|| unknown_host(host))?;
+        let (spec, problems) =
+            self.read_member(host, group, overrides).ok_or_else(|| unknown_host(host))?;
         let errors = problems.into_iter().filter(|p| !p.kind.is_warning());
         let installed = self.installed.get(host).cloned();
         Errors::unless_empty(errors.collect(), installed.unwrap_or(spec))
@@ -138,22 +137,14 @@ impl Inventory {
             let (spec, _) = self.read_member(host, group, &overrides)?;
             Some((spec, self.read_connection(host, &overrides)?.0.address))
         };
-        self.hosts_of(group)
-            .iter()
-            .flatten()
-            .filter_map(read)
-            .collect()
+        self.hosts_of(group).iter().flatten().filter_map(read).collect()
     }
 
     /// The hosts whose facts the variables of a member need, and that aren't known.
     pub fn missing_facts(&self, host: &HostName, group: &str) -> BTreeSet<HostName> {
         let member = self.read_member(host, group, &Overrides::default());
         let problems = member.iter().flat_map(|(_, problems)| problems);
-        problems
-            .filter_map(|problem| problem.kind.missing_facts())
-            .flatten()
-            .cloned()
-            .collect()
+        problems.filter_map(|problem| problem.kind.missing_facts()).flatten().cloned().collect()
     }
 
     /// Warnings from the sources, and about the connections and members of these hosts, without
@@ -166,26 +157,12 @@ impl Inventory {
         }
         let group = self.resolve_group(MEMBER_GROUP);
         for host in hosts {
-            warnings.extend(
-                self.file_problems(host)
-                    .0
-                    .into_iter()
-                    .map(Problem::into_warning),
-            );
+            warnings.extend(self.file_problems(host).0.into_iter().map(Problem::into_warning));
             let problems = match self.groups_of(host).any(|name| name == group) {
-                true => self
-                    .read_member(host, group, overrides)
-                    .map(|(_, problems)| problems),
-                false => self
-                    .read_connection(host, overrides)
-                    .map(|(_, problems)| problems),
+                true => self.read_member(host, group, overrides).map(|(_, problems)| problems),
+                false => self.read_connection(host, overrides).map(|(_, problems)| problems),
             };
-            warnings.extend(
-                problems
-                    .into_iter()
-                    .flatten()
-                    .filter(|p| p.kind.is_warning()),
-            );
+            warnings.extend(problems.into_iter().flatten().filter(|p| p.kind.is_warning()));
             warnings.extend(self.connection_warnings(host));
             warnings.extend(self.member_warnings(host));
         }
@@ -202,16 +179,13 @@ impl Inventory {
     /// `etcd` in their names.
     pub fn clusters_on(&self, host: &HostName, group: &str) -> BTreeSet<String> {
         let groups = self.groups_of(host);
-        let mut groups = groups
-            .filter(|name| *name == group || name.to_lowercase().contains("etcd"))
-            .peekable();
+        let mut groups =
+            groups.filter(|name| *name == group || name.to_lowercase().contains("etcd")).peekable();
         let cluster = self.value(host, "etcd_cluster").ok().flatten();
         let cluster = cluster.as_ref().and_then(|v| v.value.as_str());
         match cluster.filter(|_| groups.peek().is_some() && self.names_cluster(host)) {
             Some(name) => BTreeSet::from([name.to_owned()]),
-            None => groups
-                .map(|name| self.cluster_of(name).to_owned())
-                .collect(),
+            None => groups.map(|name| self.cluster_of(name).to_owned()).collect(),
         }
     }
 
@@ -250,17 +224,10 @@ impl Inventory {
             let machine = connection.machine();
             // What only listens on the loopback address can't clash with another machine's etcd.
             let scope = |url: &str| {
-                if is_loopback(url) {
-                    machine.clone()
-                } else {
-                    String::new()
-                }
+                if is_loopback(url) { machine.clone() } else { String::new() }
             };
             let claims = [
-                (
-                    format!("{}{}", scope(&spec.peer_url()), spec.name),
-                    "member name",
-                ),
+                (format!("{}{}", scope(&spec.peer_url()), spec.name), "member name"),
                 (scope(&spec.client_url()) + &spec.client_url(), "client URL"),
                 (scope(&spec.peer_url()) + &spec.peer_url(), "peer URL"),
                 (format!("{machine}{}", spec.data_dir), "data directory"),
@@ -304,10 +271,7 @@ impl Inventory {
         let unknown = vars.iter().filter(|(name, _)| is_unknown(name));
         let warnings = unknown.filter_map(|(name, var)| {
             let suggestion = Some(near_miss(name, VARIABLES)?);
-            let kind = ProblemKind::UnknownVariable {
-                name: printable(name),
-                suggestion,
-            };
+            let kind = ProblemKind::UnknownVariable { name: printable(name), suggestion };
             Some(Problem::new(kind, var.origin.location.clone()))
         });
         warnings.collect()

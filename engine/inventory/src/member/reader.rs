@@ -56,27 +56,15 @@ impl<'a> MemberReader<'a> {
             is_name_char,
         );
         let default = self.vars.inventory.cluster_of(group);
-        let cluster = self.word_or(
-            &["etcd_cluster"],
-            default,
-            "as a cluster name",
-            is_name_char,
-        );
+        let cluster = self.word_or(&["etcd_cluster"], default, "as a cluster name", is_name_char);
         let addresses: &[_] = match self.vars.inventory.is_kubespray(host) {
             true => &["etcd_address", "access_ip", "ip"],
             false => &["etcd_address"],
         };
-        let address = self.word_or(
-            addresses,
-            &connection.address,
-            "as an address in a URL",
-            is_address_char,
-        );
-        let peer_address = self.vars.word(
-            &["etcd_peer_address"],
-            "as an address in a URL",
-            is_address_char,
-        );
+        let address =
+            self.word_or(addresses, &connection.address, "as an address in a URL", is_address_char);
+        let peer_address =
+            self.vars.word(&["etcd_peer_address"], "as an address in a URL", is_address_char);
         let schemes = [("https", Scheme::Https), ("http", Scheme::Http)];
         let scheme = self.vars.choice(&["etcd_scheme"], &schemes);
         let peer_scheme = self.vars.choice(&["etcd_peer_scheme"], &schemes);
@@ -116,11 +104,9 @@ impl<'a> MemberReader<'a> {
             extra: self.extra(),
             control_pki_dir,
             is_pod: connection.kubectl.is_some(),
-            tools_image: self
-                .vars
-                .word(&["etcd_tools_image"], "as the name of an image", |c| {
-                    c.is_ascii_alphanumeric() || "._-/:@".contains(c)
-                }),
+            tools_image: self.vars.word(&["etcd_tools_image"], "as the name of an image", |c| {
+                c.is_ascii_alphanumeric() || "._-/:@".contains(c)
+            }),
             is_learner: self.vars.boolean(&["etcd_learner"]).unwrap_or(false),
             origins: self.origins(),
             ..MemberSpec::default()
@@ -144,27 +130,15 @@ impl<'a> MemberReader<'a> {
     /// A list, or a text with commas.
     fn cert_names(&mut self) -> Vec<String> {
         const NAME: &str = "etcd_cert_names";
-        let text = match self
-            .vars
-            .find(&[NAME])
-            .and_then(|(_, var)| var.value.as_array().cloned())
+        let text = match self.vars.find(&[NAME]).and_then(|(_, var)| var.value.as_array().cloned())
         {
-            Some(items) => items
-                .iter()
-                .map(|item| item.as_str().unwrap_or("?"))
-                .collect::<Vec<_>>()
-                .join(","),
-            None => self
-                .vars
-                .text(&[NAME])
-                .map(|found| found.text)
-                .unwrap_or_default(),
+            Some(items) => {
+                items.iter().map(|item| item.as_str().unwrap_or("?")).collect::<Vec<_>>().join(",")
+            }
+            None => self.vars.text(&[NAME]).map(|found| found.text).unwrap_or_default(),
         };
-        let names: Vec<_> = text
-            .split([',', ' '])
-            .filter(|name| !name.is_empty())
-            .map(str::to_owned)
-            .collect();
+        let names: Vec<_> =
+            text.split([',', ' ']).filter(|name| !name.is_empty()).map(str::to_owned).collect();
         let is_valid = |name: &String| {
             name.parse::<std::net::IpAddr>().is_ok()
                 || name.trim_start_matches("*.").chars().all(is_name_char)
@@ -182,10 +156,7 @@ impl<'a> MemberReader<'a> {
 
     /// The ports for clients and for peers.
     fn ports(&mut self) -> (u16, u16) {
-        let client_port = self
-            .vars
-            .port(&["etcd_client_port"])
-            .unwrap_or(DEFAULT_CLIENT_PORT);
+        let client_port = self.vars.port(&["etcd_client_port"]).unwrap_or(DEFAULT_CLIENT_PORT);
         let peer_port = self.vars.port(&["etcd_peer_port"]).unwrap_or(2380);
         if client_port == peer_port {
             let kind = ProblemKind::Clash {
@@ -213,49 +184,30 @@ impl<'a> MemberReader<'a> {
     }
 
     fn container(&mut self, connection: &Connection) -> Option<String> {
-        let named = self
-            .vars
-            .word(&["etcd_container"], "as a container name", is_name_char);
+        let named = self.vars.word(&["etcd_container"], "as a container name", is_name_char);
         named.or_else(|| connection.is_container.then(|| connection.address.clone()))
     }
 
     fn service(&mut self, connection: &Connection) -> ServiceSettings {
-        let managers = [
-            ("systemd", ServiceManager::Systemd),
-            ("process", ServiceManager::Process),
-        ];
-        let manager = self
-            .vars
-            .choice(&["etcd_service_manager"], &managers)
-            .unwrap_or_default();
-        let unit = self
-            .vars
-            .word(&["etcd_unit"], "as a systemd unit name", is_unit_char);
-        let unit = unit.map_or(DEFAULT_UNIT.into(), |u| {
-            u.strip_suffix(".service").unwrap_or(&u).to_owned()
-        });
-        let user = self
-            .vars
-            .word(&["etcd_user"], "as a user name", is_name_char)
-            .unwrap_or_else(|| match manager {
-                ServiceManager::Systemd => "etcd".into(),
-                ServiceManager::Process => connection.user.clone().unwrap_or_default(),
+        let managers = [("systemd", ServiceManager::Systemd), ("process", ServiceManager::Process)];
+        let manager = self.vars.choice(&["etcd_service_manager"], &managers).unwrap_or_default();
+        let unit = self.vars.word(&["etcd_unit"], "as a systemd unit name", is_unit_char);
+        let unit = unit
+            .map_or(DEFAULT_UNIT.into(), |u| u.strip_suffix(".service").unwrap_or(&u).to_owned());
+        let user =
+            self.vars.word(&["etcd_user"], "as a user name", is_name_char).unwrap_or_else(|| {
+                match manager {
+                    ServiceManager::Systemd => "etcd".into(),
+                    ServiceManager::Process => connection.user.clone().unwrap_or_default(),
+                }
             });
-        ServiceSettings {
-            manager,
-            unit,
-            user,
-        }
+        ServiceSettings { manager, unit, user }
     }
 
     /// A container's data directory is never moved as a whole, and has to be one of its mounts. So it
     /// may be anywhere.
     fn paths(&mut self, has_container: bool) -> MemberPaths {
-        let purpose = if has_container {
-            PathPurpose::Read
-        } else {
-            PathPurpose::WrittenDir
-        };
+        let purpose = if has_container { PathPurpose::Read } else { PathPurpose::WrittenDir };
         let data_dir = self.path("etcd_data_dir", purpose);
         let pki_dir = self.path("etcd_pki_dir", PathPurpose::WrittenDir);
         let config = self.path("etcd_config", PathPurpose::File);
@@ -282,11 +234,7 @@ impl<'a> MemberReader<'a> {
     ) -> String {
         let Some((name, _)) = self.vars.find(names) else {
             if let Some(reason) = invalid_word(default, is_allowed) {
-                let kind = ProblemKind::Unsafe {
-                    name: printable(default),
-                    purpose,
-                    reason,
-                };
+                let kind = ProblemKind::Unsafe { name: printable(default), purpose, reason };
                 self.vars.report(kind, self.host_location);
             }
             return default.to_owned();
@@ -306,11 +254,7 @@ impl<'a> MemberReader<'a> {
     /// A file on the member's host, or a key of a Secret in its pod's namespace.
     fn credential(&mut self, name: &'static str) -> Option<String> {
         let text = self.vars.text(&[name])?.text;
-        if secret_key(&text).is_some() {
-            Some(text)
-        } else {
-            self.path(name, PathPurpose::Read)
-        }
+        if secret_key(&text).is_some() { Some(text) } else { self.path(name, PathPurpose::Read) }
     }
 
     /// A path on the host: absolute, or, for a local host, relative to the inventory.
@@ -329,11 +273,8 @@ impl<'a> MemberReader<'a> {
         match result {
             Ok(path) => Some(path.to_string_lossy().into_owned()),
             Err(reason) => {
-                let kind = ProblemKind::Path {
-                    name: name.to_owned(),
-                    path: printable(&text),
-                    reason,
-                };
+                let kind =
+                    ProblemKind::Path { name: name.to_owned(), path: printable(&text), reason };
                 self.report_at(&[name], kind);
                 None
             }
@@ -370,9 +311,7 @@ impl<'a> MemberReader<'a> {
     /// A path on the control host, relative to the inventory.
     fn control_path(&self, path: &str) -> String {
         let path = self.vars.inventory.context.process.expand_home(path);
-        join(self.inventory_dir(), &path)
-            .to_string_lossy()
-            .into_owned()
+        join(self.inventory_dir(), &path).to_string_lossy().into_owned()
     }
 
     /// Directory of the CA and the certificates on the control host.
@@ -392,9 +331,7 @@ impl<'a> MemberReader<'a> {
         let methods = ["present", "package", "archive"].map(|method| (method, method));
         match self.vars.choice(&["etcd_install"], &methods) {
             Some("package") => Install::Package {
-                version: self
-                    .vars
-                    .word(&["etcd_version"], "as a package version", is_version_char),
+                version: self.vars.word(&["etcd_version"], "as a package version", is_version_char),
             },
             Some("archive") => {
                 let archive = self.archive();
@@ -500,11 +437,7 @@ fn parse_extra(value: &Value) -> Option<Vec<(String, Option<String>)>> {
     match value {
         Value::Object(map) => Some(map.iter().map(|(k, v)| (k.clone(), text(v))).collect()),
         Value::Array(items) => items.iter().map(|i| i.as_str().and_then(split)).collect(),
-        Value::String(s) => s
-            .lines()
-            .filter(|l| !l.trim().is_empty())
-            .map(split)
-            .collect(),
+        Value::String(s) => s.lines().filter(|l| !l.trim().is_empty()).map(split).collect(),
         _ => None,
     }
 }

@@ -35,19 +35,10 @@ const ON_HOSTS: [&str; 16] = [
     "etcd_wal_dir",
 ];
 /// No host shows these, so they are only set aside if they can't be a mistyped value for runbook.
-const NOT_ON_HOSTS: [&str; 4] = [
-    "etcd_client_cert",
-    "etcd_client_key",
-    "etcd_cluster",
-    "etcd_install",
-];
+const NOT_ON_HOSTS: [&str; 4] =
+    ["etcd_client_cert", "etcd_client_key", "etcd_cluster", "etcd_install"];
 /// If a host runs several etcds, these say which one is the member.
-const SELECTORS: [&str; 4] = [
-    "etcd_address",
-    "etcd_client_port",
-    "etcd_data_dir",
-    "etcd_unit",
-];
+const SELECTORS: [&str; 4] = ["etcd_address", "etcd_client_port", "etcd_data_dir", "etcd_unit"];
 
 pub(super) struct SetAside {
     pub name: &'static str,
@@ -123,11 +114,7 @@ impl Inventory {
         overrides: &Overrides,
         moves_peers: bool,
     ) -> Result<(), Errors> {
-        let installations = || {
-            view.specs
-                .keys()
-                .filter_map(|host| view.installation_on_host(host))
-        };
+        let installations = || view.specs.keys().filter_map(|host| view.installation_on_host(host));
         let has_members = installations().any(|found| found.exists());
         let mut errors = Vec::new();
         for found in installations() {

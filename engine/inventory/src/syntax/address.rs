@@ -19,10 +19,7 @@ pub struct Address {
 impl Address {
     /// A name without a port.
     pub fn plain(name: &str) -> Self {
-        Self {
-            host: name.to_owned(),
-            port: None,
-        }
+        Self { host: name.to_owned(), port: None }
     }
 }
 
@@ -38,12 +35,7 @@ pub fn expand_hosts(word: &str) -> Result<(Vec<String>, Option<u64>), ProblemKin
     } else {
         vec![address.host]
     };
-    let invalid = |reason| {
-        Err(ProblemKind::HostName {
-            name: printable(word),
-            reason,
-        })
-    };
+    let invalid = |reason| Err(ProblemKind::HostName { name: printable(word), reason });
     if word.trim().ends_with(':') && address.port.is_none() {
         return invalid("it ends with `:`, but no port follows");
     }
@@ -62,10 +54,7 @@ pub fn parse_address(text: &str) -> Option<Address> {
     if let Some((inner, number)) = split_plain_port(host) {
         (host, port) = (inner, Some(number));
     }
-    (is_ipv6(host) || is_hostname(host)).then(|| Address {
-        host: host.to_owned(),
-        port,
-    })
+    (is_ipv6(host) || is_hostname(host)).then(|| Address { host: host.to_owned(), port })
 }
 
 fn digits(text: &str) -> Option<u64> {
@@ -110,9 +99,7 @@ fn is_ipv6(text: &str) -> bool {
         };
         let parts: Vec<&str> = range.split(':').collect();
         if !(2..=3).contains(&parts.len())
-            || !parts
-                .iter()
-                .all(|p| !p.is_empty() && p.bytes().all(|b| b.is_ascii_hexdigit()))
+            || !parts.iter().all(|p| !p.is_empty() && p.bytes().all(|b| b.is_ascii_hexdigit()))
         {
             return false;
         }
@@ -197,11 +184,7 @@ fn expand_ranges(pattern: &str) -> Result<Vec<String>, InvalidRange> {
         }
         names = names
             .iter()
-            .flat_map(|name| {
-                values
-                    .iter()
-                    .map(move |value| format!("{name}{head}{value}"))
-            })
+            .flat_map(|name| values.iter().map(move |value| format!("{name}{head}{value}")))
             .collect();
         rest = after;
     }
@@ -223,28 +206,17 @@ fn range_values(range: &str) -> Result<Vec<String>, RangeError> {
         return Err(RangeError::NoEnd);
     }
     let begin = if begin.is_empty() { "0" } else { begin };
-    let step: usize = step
-        .parse()
-        .ok()
-        .filter(|s| *s > 0)
-        .ok_or(RangeError::Step)?;
+    let step: usize = step.parse().ok().filter(|s| *s > 0).ok_or(RangeError::Step)?;
     if let (Some(a), Some(b)) = (letter_index(begin), letter_index(end)) {
         return if a > b {
             Err(RangeError::Backwards)
         } else {
-            Ok((a..=b)
-                .step_by(step)
-                .map(|i| char::from(LETTERS[i]).to_string())
-                .collect())
+            Ok((a..=b).step_by(step).map(|i| char::from(LETTERS[i]).to_string()).collect())
         };
     }
     let number = |t: &str| digits(t).filter(|n| *n < u64::MAX).ok_or(RangeError::Ends);
     let (a, b) = (number(begin)?, number(end)?);
-    let width = if begin.len() > 1 && begin.starts_with('0') {
-        begin.len()
-    } else {
-        0
-    };
+    let width = if begin.len() > 1 && begin.starts_with('0') { begin.len() } else { 0 };
     if width > 0 && end.len() != width {
         return Err(RangeError::Width);
     }
@@ -254,10 +226,7 @@ fn range_values(range: &str) -> Result<Vec<String>, RangeError> {
     if (b - a) / step as u64 >= MAX_HOSTS as u64 {
         return Err(RangeError::TooMany);
     }
-    Ok((a..=b)
-        .step_by(step)
-        .map(|i| format!("{i:0width$}"))
-        .collect())
+    Ok((a..=b).step_by(step).map(|i| format!("{i:0width$}")).collect())
 }
 
 /// Python's `string.ascii_letters`, which Ansible uses: after `z` comes `A`.

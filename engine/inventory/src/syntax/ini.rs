@@ -20,18 +20,9 @@ const MAX_HOST_LINE: usize = 1 << 20;
 #[derive(Clone, Debug, PartialEq)]
 pub enum IniStatement {
     /// `[name]`, `[name:children]`, `[name:vars]`.
-    Section {
-        group: String,
-        kind: SectionKind,
-        span: Range<usize>,
-    },
+    Section { group: String, kind: SectionKind, span: Range<usize> },
     /// A line with one host or a range, and variables.
-    Hosts {
-        names: Vec<String>,
-        port: Option<u64>,
-        span: Range<usize>,
-        vars: Vec<Assignment>,
-    },
+    Hosts { names: Vec<String>, port: Option<u64>, span: Range<usize>, vars: Vec<Assignment> },
     /// A line of `:children`.
     Child { group: String, span: Range<usize> },
     /// A line of `:vars`.
@@ -69,10 +60,7 @@ pub fn parse(text: &str) -> IniFile {
     let mut section_kind = SectionKind::Hosts;
     let (mut seen, mut errors) = (0, 0);
     for line in lines(text) {
-        errors += ini.problems[seen..]
-            .iter()
-            .filter(|(kind, _)| !kind.is_warning())
-            .count();
+        errors += ini.problems[seen..].iter().filter(|(kind, _)| !kind.is_warning()).count();
         seen = ini.problems.len();
         if errors > MAX_ERRORS {
             ini.problems.retain(|(kind, _)| !kind.is_warning());
@@ -155,8 +143,7 @@ fn split_header(line: &str) -> Option<(&str, Option<&str>)> {
 
 /// `[web] ; text`: a comment in other INI dialects, but not in Ansible's.
 fn has_semicolon_comment(line: &str) -> bool {
-    line.split_once(']')
-        .is_some_and(|(_, rest)| rest.trim_start().starts_with(';'))
+    line.split_once(']').is_some_and(|(_, rest)| rest.trim_start().starts_with(';'))
 }
 
 fn parse_section_kind(tag: Option<&str>) -> Option<SectionKind> {
@@ -169,9 +156,8 @@ fn parse_section_kind(tag: Option<&str>) -> Option<SectionKind> {
 }
 
 fn parse_child(line: &str) -> Option<&str> {
-    let end = line
-        .find(|c: char| c.is_whitespace() || matches!(c, ':' | ']'))
-        .unwrap_or(line.len());
+    let end =
+        line.find(|c: char| c.is_whitespace() || matches!(c, ':' | ']')).unwrap_or(line.len());
     let rest = line[end..].trim_start();
     // Ansible allows `#` in a name if there is no space before it.
     (end > 0 && (rest.is_empty() || rest.starts_with('#'))).then(|| &line[..end])
@@ -180,9 +166,7 @@ fn parse_child(line: &str) -> Option<&str> {
 /// `start` is the line's byte offset in the file.
 fn parse_var_line(line: &str, start: usize, ini: &mut IniFile) {
     let Some((name, value)) = line.split_once('=') else {
-        let kind = ProblemKind::NotKeyValue {
-            word: printable(line),
-        };
+        let kind = ProblemKind::NotKeyValue { word: printable(line) };
         return ini.problems.push((kind, start..start + line.len()));
     };
     let (indent, value) = strip(value);
@@ -227,13 +211,8 @@ fn parse_host_line(line: &str, start: usize, ini: &mut IniFile) {
         let Some((name, value)) = word.text.split_once('=') else {
             // Text after a space in an unquoted password is still part of the password.
             let is_secret = vars.last().is_some_and(|var| is_secret_name(&var.name));
-            let word = if is_secret {
-                "…".to_owned()
-            } else {
-                printable(&word.text)
-            };
-            ini.problems
-                .push((ProblemKind::NotKeyValue { word }, word_span));
+            let word = if is_secret { "…".to_owned() } else { printable(&word.text) };
+            ini.problems.push((ProblemKind::NotKeyValue { word }, word_span));
             continue;
         };
         let value_offset = line[word.span.clone()].find('=').map_or(0, |i| i + 1);
@@ -244,18 +223,9 @@ fn parse_host_line(line: &str, start: usize, ini: &mut IniFile) {
         });
     }
     if let Some(comment) = words.comment_in_word {
-        let name = vars
-            .last()
-            .map_or(first.text.clone(), |var| var.name.clone());
-        ini.problems.push((
-            ProblemKind::TruncatedValue { name },
-            start + comment..start + line.len(),
-        ));
+        let name = vars.last().map_or(first.text.clone(), |var| var.name.clone());
+        ini.problems
+            .push((ProblemKind::TruncatedValue { name }, start + comment..start + line.len()));
     }
-    ini.statements.push(IniStatement::Hosts {
-        names,
-        port,
-        span,
-        vars,
-    });
+    ini.statements.push(IniStatement::Hosts { names, port, span, vars });
 }

@@ -44,10 +44,7 @@ mod tests {
     #[test]
     fn splits_like_python() {
         let split = |t| lines(t).map(|l| (l.start, l.text)).collect::<Vec<_>>();
-        assert_eq!(
-            split("a\r\nb\rc\n\nd"),
-            [(0, "a"), (3, "b"), (5, "c"), (7, ""), (8, "d")]
-        );
+        assert_eq!(split("a\r\nb\rc\n\nd"), [(0, "a"), (3, "b"), (5, "c"), (7, ""), (8, "d")]);
         assert_eq!(split("a\u{2028}b\x0b"), [(0, "a"), (4, "b")]);
         assert_eq!(split(""), []);
     }

@@ -12,10 +12,7 @@ const MAX_DEPTH: usize = 100;
 /// Parses the value of an INI variable: a literal, or else text.
 pub fn parse(text: &str) -> VarValue {
     match parse_literal(text, false) {
-        Some(typed) => VarValue {
-            typed,
-            written: parse_literal(text, true),
-        },
+        Some(typed) => VarValue { typed, written: parse_literal(text, true) },
         None => Value::String(text.to_owned()).into(),
     }
 }
@@ -25,11 +22,7 @@ fn parse_literal(text: &str, as_written: bool) -> Option<Value> {
     if text.contains('\0') {
         return None;
     }
-    let mut parser = LiteralParser {
-        rest: text,
-        depth: 0,
-        as_written,
-    };
+    let mut parser = LiteralParser { rest: text, depth: 0, as_written };
     let value = parser.tuple_or_value(None)?;
     parser.rest.is_empty().then_some(value)
 }
@@ -147,11 +140,7 @@ impl LiteralParser<'_> {
             "True" | "False" => Value::Bool(word == "True"),
             _ => number(word)?,
         };
-        Some(if self.as_written {
-            Value::String(word.to_owned())
-        } else {
-            typed
-        })
+        Some(if self.as_written { Value::String(word.to_owned()) } else { typed })
     }
 
     /// One string, or several in a row, which Python joins.
@@ -297,10 +286,7 @@ mod tests {
             ("", json!("")),
             ("{{ x }}", json!("{{ x }}")),
             ("[{{ x }}]", json!("[{{ x }}]")),
-            (
-                "18446744073709551615",
-                json!(18_446_744_073_709_551_615_u64),
-            ),
+            ("18446744073709551615", json!(18_446_744_073_709_551_615_u64)),
         ] {
             assert_eq!(parse(text).typed, expected, "{text}");
         }

@@ -111,36 +111,22 @@ mod tests {
     use super::*;
 
     fn words(line: &str) -> Vec<String> {
-        split(line, true)
-            .unwrap()
-            .words
-            .into_iter()
-            .map(|w| w.text)
-            .collect()
+        split(line, true).unwrap().words.into_iter().map(|w| w.text).collect()
     }
 
     /// The expected values come from `shlex.split(line, comments=True)` of Python 3.11.
     #[test]
     fn splits_like_python() {
-        assert_eq!(
-            words("h a=1 b='x y' c=\"p q\""),
-            ["h", "a=1", "b=x y", "c=p q"]
-        );
+        assert_eq!(words("h a=1 b='x y' c=\"p q\""), ["h", "a=1", "b=x y", "c=p q"]);
         assert_eq!(words("h a=b#c d=e"), ["h", "a=b"]);
         assert_eq!(words("h a='b#c' # end"), ["h", "a=b#c"]);
-        assert_eq!(
-            words(r"h a=x\y b=\\ c='\n' d=\'"),
-            ["h", "a=xy", r"b=\", r"c=\n", "d='"]
-        );
+        assert_eq!(words(r"h a=x\y b=\\ c='\n' d=\'"), ["h", "a=xy", r"b=\", r"c=\n", "d='"]);
         assert_eq!(words(r#"h a="x\"y\n\\""#), ["h", "a=x\"y\\n\\"]);
         assert_eq!(words("h a='' ''"), ["h", "a=", ""]);
         assert_eq!(words("h a='x'\"y\"z"), ["h", "a=xyz"]);
         assert_eq!(words(r"h \#x"), ["h", "#x"]);
         assert_eq!(split("h a='x", true), Err(SplitError::UnclosedQuote(4)));
-        assert_eq!(
-            split(r#"h a="x\"#, true),
-            Err(SplitError::TrailingBackslash(6))
-        );
+        assert_eq!(split(r#"h a="x\"#, true), Err(SplitError::TrailingBackslash(6)));
         assert_eq!(split("h a=b#c", true).unwrap().comment_in_word, Some(5));
         assert_eq!(split("h a=b #c", true).unwrap().comment_in_word, None);
     }

@@ -39,21 +39,15 @@ pub enum Data {
 
 impl YamlNode {
     pub fn new(span: Range<usize>, data: Data) -> Self {
-        Self {
-            span,
-            data,
-            written: None,
-            is_unsafe: false,
-        }
+        Self { span, data, written: None, is_unsafe: false }
     }
 
     /// The value of a key; `None` if there is none, or if the node isn't a mapping.
     pub fn get(&self, key: &str) -> Option<&YamlNode> {
         match &self.data {
-            Data::Map(entries) => entries
-                .iter()
-                .rfind(|(k, _)| k.key() == key)
-                .map(|(_, value)| value.as_ref()),
+            Data::Map(entries) => {
+                entries.iter().rfind(|(k, _)| k.key() == key).map(|(_, value)| value.as_ref())
+            }
             _ => None,
         }
     }
@@ -115,9 +109,7 @@ impl YamlNode {
 
     /// The length of a scalar's text.
     pub fn text_bytes(&self) -> usize {
-        self.written
-            .as_ref()
-            .map_or_else(|| self.key().len(), String::len)
+        self.written.as_ref().map_or_else(|| self.key().len(), String::len)
     }
 
     /// What the node is, for messages.
@@ -206,26 +198,20 @@ pub fn parse(text: &str) -> Result<YamlDocument, YamlError> {
         .flatten();
     match (built, json) {
         // Some JSON isn't YAML: surrogate pairs, tabs as spaces. This loses the positions.
-        (Err(_), Some(value)) => Ok(YamlDocument {
-            root: from_json(value),
-            duplicate_keys: Vec::new(),
-        }),
+        (Err(_), Some(value)) => {
+            Ok(YamlDocument { root: from_json(value), duplicate_keys: Vec::new() })
+        }
         (Err(e), None) => Err(e),
         (Ok(()), _) => {
             let duplicate_keys = builder.duplicate_keys;
             let mut roots = builder.roots.into_iter();
-            let root = roots
-                .next()
-                .map_or_else(|| scalar(Value::Null, 0..0), Rc::unwrap_or_clone);
+            let root = roots.next().map_or_else(|| scalar(Value::Null, 0..0), Rc::unwrap_or_clone);
             match roots.next() {
                 Some(second) => Err(YamlError {
                     reason: "a second document starts here".into(),
                     span: second.span.clone(),
                 }),
-                None => Ok(YamlDocument {
-                    root,
-                    duplicate_keys,
-                }),
+                None => Ok(YamlDocument { root, duplicate_keys }),
             }
         }
     }
@@ -238,14 +224,8 @@ fn too_many_nodes(span: Range<usize>) -> YamlError {
 
 fn scan_error(text: &str, error: &ScanError) -> YamlError {
     let start = error.marker().byte_offset().unwrap_or(0).min(text.len());
-    let end = text[start..]
-        .chars()
-        .next()
-        .map_or(start, |c| start + c.len_utf8());
-    YamlError {
-        reason: error.info().to_string(),
-        span: start..end,
-    }
+    let end = text[start..].chars().next().map_or(start, |c| start + c.len_utf8());
+    YamlError { reason: error.info().to_string(), span: start..end }
 }
 
 /// JSON as a tree without positions.
@@ -294,13 +274,7 @@ struct YamlBuilder<'a> {
 impl YamlBuilder<'_> {
     fn handle(&mut self, event: Event<'_>, span: Range<usize>) -> Result<(), YamlError> {
         match event {
-            Event::Scalar {
-                value: text,
-                style,
-                anchor_id: anchor,
-                tag,
-                ..
-            } => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 let value = self.scalar_value(&text, style, tag.as_deref(), &span)?;
                 let is_unchanged = match &value {
                     Value::Null => true,
@@ -315,16 +289,12 @@ impl YamlBuilder<'_> {
                 };
                 self.add(node, anchor)
             }
-            Event::SequenceStart {
-                anchor_id: anchor,
-                tag,
-                ..
-            } => self.open(false, anchor, tag.as_deref(), span),
-            Event::MappingStart {
-                anchor_id: anchor,
-                tag,
-                ..
-            } => self.open(true, anchor, tag.as_deref(), span),
+            Event::SequenceStart { anchor_id: anchor, tag, .. } => {
+                self.open(false, anchor, tag.as_deref(), span)
+            }
+            Event::MappingStart { anchor_id: anchor, tag, .. } => {
+                self.open(true, anchor, tag.as_deref(), span)
+            }
             Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.close(),
             Event::Alias { anchor_id: id, .. } => {
                 let Some((node, size)) = self.anchors.get(&id).cloned() else {
@@ -334,10 +304,7 @@ impl YamlBuilder<'_> {
                     });
                 };
                 self.count(size, &span)?;
-                self.push(Rc::new(YamlNode {
-                    span,
-                    ..YamlNode::clone(&node)
-                }));
+                self.push(Rc::new(YamlNode { span, ..YamlNode::clone(&node) }));
                 Ok(())
             }
             _ => Ok(()),
@@ -360,10 +327,7 @@ impl YamlBuilder<'_> {
             _ if self.stack.len() + more.depth > MAX_DEPTH => "nested too deeply",
             _ => return Ok(()),
         };
-        Err(YamlError {
-            reason: reason.into(),
-            span: span.clone(),
-        })
+        Err(YamlError { reason: reason.into(), span: span.clone() })
     }
 
     fn open(
@@ -374,10 +338,7 @@ impl YamlBuilder<'_> {
         span: Range<usize>,
     ) -> Result<(), YamlError> {
         if self.stack.len() >= MAX_DEPTH {
-            return Err(YamlError {
-                reason: "nested too deeply".into(),
-                span,
-            });
+            return Err(YamlError { reason: "nested too deeply".into(), span });
         }
         let is_unsafe = self.is_unsafe(tag);
         let tag = tag.map(tag_name);
@@ -387,10 +348,7 @@ impl YamlBuilder<'_> {
         );
         if !is_supported {
             return Err(YamlError {
-                reason: format!(
-                    "the tag `{}` is not supported here",
-                    tag.unwrap_or_default()
-                ),
+                reason: format!("the tag `{}` is not supported here", tag.unwrap_or_default()),
                 span,
             });
         }
@@ -411,11 +369,7 @@ impl YamlBuilder<'_> {
         let Some(open) = self.stack.pop() else {
             return Ok(());
         };
-        let data = if open.is_map {
-            self.build_map(&open)?
-        } else {
-            Data::List(open.items)
-        };
+        let data = if open.is_map { self.build_map(&open)? } else { Data::List(open.items) };
         self.add(YamlNode::new(open.span, data), open.anchor)
     }
 
@@ -449,9 +403,7 @@ impl YamlBuilder<'_> {
             }
         }
         if open.is_set {
-            return Ok(Data::List(
-                own.into_iter().map(|(k, _)| Rc::new(k)).collect(),
-            ));
+            return Ok(Data::List(own.into_iter().map(|(k, _)| Rc::new(k)).collect()));
         }
         if merged.is_empty() {
             return Ok(Data::Map(own));
@@ -492,10 +444,7 @@ impl YamlBuilder<'_> {
     ) -> Result<Value, YamlError> {
         let string = || Value::String(text.to_owned());
         let tag = tag.map(tag_name);
-        let error = |reason: String| YamlError {
-            reason,
-            span: span.clone(),
-        };
+        let error = |reason: String| YamlError { reason, span: span.clone() };
         let is_plain = matches!(style, ScalarStyle::Plain { .. });
         match tag.as_deref() {
             None if is_plain && self.is_json => {
@@ -514,10 +463,9 @@ impl YamlBuilder<'_> {
                 _ => Err(error(format!("`{text}` is not a boolean"))),
             },
             Some("null") => Ok(Value::Null),
-            Some("!vault" | "!vault-encrypted") => Ok(Value::Object(Map::from_iter([(
-                VAULT_KEY.to_owned(),
-                string(),
-            )]))),
+            Some("!vault" | "!vault-encrypted") => {
+                Ok(Value::Object(Map::from_iter([(VAULT_KEY.to_owned(), string())])))
+            }
             Some(other) => Err(error(format!("the tag `{other}` is not supported here"))),
         }
     }
@@ -575,10 +523,7 @@ mod tests {
             json_of("a: &x {p: 1, q: 2}\nb: {<<: *x, q: 3}\nc: *x\n"),
             json!({"a": {"p": 1, "q": 2}, "b": {"p": 1, "q": 3}, "c": {"p": 1, "q": 2}})
         );
-        assert_eq!(
-            json_of("1: a\ntrue: b\n~: c\n"),
-            json!({"1": "a", "true": "b", "null": "c"})
-        );
+        assert_eq!(json_of("1: a\ntrue: b\n~: c\n"), json!({"1": "a", "true": "b", "null": "c"}));
         assert_eq!(
             json_of("a: !unsafe '{{ x }}'\nb: !!str 1\nc: !!int '7'\n"),
             json!({"a": "{{ x }}", "b": "1", "c": 7})

@@ -18,9 +18,7 @@ pub fn plain(text: &str) -> Value {
     if !text.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | '.')) {
         return Value::String(text.to_owned());
     }
-    plain_float(text)
-        .or_else(|| integer(text))
-        .unwrap_or_else(|| Value::String(text.to_owned()))
+    plain_float(text).or_else(|| integer(text)).unwrap_or_else(|| Value::String(text.to_owned()))
 }
 
 /// The value of a scalar tagged `!!int`.
@@ -30,14 +28,12 @@ pub fn integer(text: &str) -> Option<Value> {
         !t.is_empty() && t.chars().all(|c| c == '_' || is_digit(c))
     };
     let parse = |t: &str, radix| i128::from_str_radix(&t.replace('_', ""), radix).ok();
-    let number = if let Some(bits) = body
-        .strip_prefix("0b")
-        .filter(|t| consists_of(t, |c| matches!(c, '0' | '1')))
+    let number = if let Some(bits) =
+        body.strip_prefix("0b").filter(|t| consists_of(t, |c| matches!(c, '0' | '1')))
     {
         parse(bits, 2)?
-    } else if let Some(hex) = body
-        .strip_prefix("0x")
-        .filter(|t| consists_of(t, |c| c.is_ascii_hexdigit()))
+    } else if let Some(hex) =
+        body.strip_prefix("0x").filter(|t| consists_of(t, |c| c.is_ascii_hexdigit()))
     {
         parse(hex, 16)?
     } else if body == "0" {
@@ -102,10 +98,7 @@ fn sexagesimal(text: &str) -> Option<i128> {
     let mut total: i128 = first.parse().ok()?;
     for part in parts {
         let ok = matches!(part.len(), 1 | 2) && part.bytes().all(|b| b.is_ascii_digit());
-        let n: i128 = ok
-            .then(|| part.parse().ok())
-            .flatten()
-            .filter(|n| *n < 60)?;
+        let n: i128 = ok.then(|| part.parse().ok()).flatten().filter(|n| *n < 60)?;
         total = total.checked_mul(60)?.checked_add(n)?;
     }
     Some(total)

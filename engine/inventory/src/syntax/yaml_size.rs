@@ -19,34 +19,21 @@ pub(super) struct Size {
 
 impl Size {
     pub fn of_nodes(nodes: usize) -> Self {
-        Self {
-            nodes,
-            ..Self::default()
-        }
+        Self { nodes, ..Self::default() }
     }
 
     pub fn of(node: &YamlNode) -> Self {
         let own = Self::of_nodes(1);
         let all = match &node.data {
             Data::Scalar(_) => {
-                return Self {
-                    bytes: node.text_bytes(),
-                    ..own
-                };
+                return Self { bytes: node.text_bytes(), ..own };
             }
-            Data::List(items) => items
-                .iter()
-                .map(|item| Self::of(item))
-                .fold(own, Self::beside),
-            Data::Map(entries) => entries
-                .iter()
-                .map(|(k, v)| Self::of(k).beside(Self::of(v)))
-                .fold(own, Self::beside),
+            Data::List(items) => items.iter().map(|item| Self::of(item)).fold(own, Self::beside),
+            Data::Map(entries) => {
+                entries.iter().map(|(k, v)| Self::of(k).beside(Self::of(v))).fold(own, Self::beside)
+            }
         };
-        Self {
-            depth: all.depth + 1,
-            ..all
-        }
+        Self { depth: all.depth + 1, ..all }
     }
 
     pub fn beside(self, other: Self) -> Self {

@@ -67,8 +67,7 @@ impl Surroundings for Template<'_> {
 
     fn has_template(&self, name: &str) -> bool {
         let dir = &self.scope.evaluation.inventory.context.playbook_dir;
-        dir.iter()
-            .any(|dir| StdFiles::default().kind(&dir.join(name)).is_some())
+        dir.iter().any(|dir| StdFiles::default().kind(&dir.join(name)).is_some())
     }
 
     fn budget(&self) -> &Budget {
@@ -97,12 +96,10 @@ impl Template<'_> {
         let Some(name) = term.split_whitespace().next() else {
             return invalid("the lookup `env` needs a name");
         };
-        Ok(
-            match evaluation.inventory.context.process.environment.get(name) {
-                Some(value) => self.found(format!("${name}"), value),
-                None => default.unwrap_or_else(|| "".into()),
-            },
-        )
+        Ok(match evaluation.inventory.context.process.environment.get(name) {
+            Some(value) => self.found(format!("${name}"), value),
+            None => default.unwrap_or_else(|| "".into()),
+        })
     }
 
     fn variable_of_host(&self, name: &str, options: &mut Arguments) -> Outcome {
@@ -116,11 +113,8 @@ impl Template<'_> {
         self.budget().spend(OPENING)?;
         let unreadable = |why: &dyn std::fmt::Display| {
             let is_public = evaluation.state().secrecy == Secrecy::Public;
-            let name = if is_public {
-                format!("`{}`", printable(name))
-            } else {
-                "a file".to_owned()
-            };
+            let name =
+                if is_public { format!("`{}`", printable(name)) } else { "a file".to_owned() };
             format!("{name} can't be read: {why}")
         };
         let wrong = |why: &dyn std::fmt::Display| Fault::Invalid(unreadable(why));
@@ -129,9 +123,8 @@ impl Template<'_> {
         let (files, path) = (StdFiles::default(), self.expand_home(name));
         let in_files =
             Some(dir.join("files").join(&path)).filter(|path| files.kind(path).is_some());
-        let bytes = files
-            .read(&in_files.unwrap_or_else(|| dir.join(&path)))
-            .map_err(|e| wrong(&e))?;
+        let bytes =
+            files.read(&in_files.unwrap_or_else(|| dir.join(&path))).map_err(|e| wrong(&e))?;
         self.budget().spend_on_text(bytes.len())?;
         let mut text = String::from_utf8(bytes).map_err(|_| wrong(&"it isn't UTF-8 text"))?;
         if is_vault(text.as_bytes()) {
@@ -144,16 +137,8 @@ impl Template<'_> {
             let why = "it starts with a byte order mark, so save it as UTF-8 without one";
             return Err(Fault::Unsupported(unreadable(&why)));
         }
-        let text = if options.or("rstrip", true).int()? != 0 {
-            text.trim_end()
-        } else {
-            &text
-        };
-        let text = if options.or("lstrip", false).int()? != 0 {
-            text.trim_start()
-        } else {
-            text
-        };
+        let text = if options.or("rstrip", true).int()? != 0 { text.trim_end() } else { &text };
+        let text = if options.or("lstrip", false).int()? != 0 { text.trim_start() } else { text };
         // Encoded, because a path such as `secrets/key.pub` says nothing about its content.
         Ok(self.found(format!("<{}", hex::encode(path)), text))
     }
@@ -164,9 +149,7 @@ fn in_home_of_user(path: &str) -> Option<String> {
     let path = path.strip_prefix('~')?;
     let user = path.split('/').next().filter(|user| !user.is_empty())?;
     let users = std::fs::read_to_string("/etc/passwd").ok()?;
-    let entry = users
-        .lines()
-        .find(|line| line.split(':').next() == Some(user))?;
+    let entry = users.lines().find(|line| line.split(':').next() == Some(user))?;
     let home = entry.split(':').nth(5)?;
     Some(match &path[user.len()..] {
         "" => home.to_owned(),

@@ -42,11 +42,7 @@ pub struct Place {
 
 impl Place {
     fn new(host: &HostName, name: &str, location: &Location) -> Self {
-        Self {
-            host: host.clone(),
-            name: name.to_owned(),
-            location: location.clone(),
-        }
+        Self { host: host.clone(), name: name.to_owned(), location: location.clone() }
     }
 
     fn problem(&self, reason: impl Into<String>, help: impl Into<String>) -> Problem {
@@ -107,13 +103,7 @@ impl Inventory {
             return Ok(found);
         };
         if let ProblemKind::NeedsFacts { hosts, .. } = &mut *first.kind {
-            hosts.extend(
-                problems
-                    .iter()
-                    .filter_map(|p| p.kind.missing_facts())
-                    .flatten()
-                    .cloned(),
-            );
+            hosts.extend(problems.iter().filter_map(|p| p.kind.missing_facts()).flatten().cloned());
         }
         Err(first)
     }
@@ -137,10 +127,7 @@ impl Inventory {
             self.evaluate(&place, false, |evaluation| evaluation.variable(host, name));
         if !state.missing_facts.is_empty() {
             let (name, hosts) = (place.name, state.missing_facts);
-            return Err(Problem::new(
-                ProblemKind::NeedsFacts { name, hosts },
-                place.location,
-            ));
+            return Err(Problem::new(ProblemKind::NeedsFacts { name, hosts }, place.location));
         }
         Ok(value?.map(|value| var.evaluated(self.with_spelling(host, var, value), state.secrecy)))
     }
@@ -155,9 +142,7 @@ impl Inventory {
         if let Some(var) = self.var(host, name) {
             let place = Place::new(host, name, &var.origin.location);
             read.extend(
-                self.evaluate(&place, false, |evaluation| evaluation.variable(host, name))
-                    .1
-                    .read,
+                self.evaluate(&place, false, |evaluation| evaluation.variable(host, name)).1.read,
             );
         }
         read
@@ -174,10 +159,7 @@ impl Inventory {
         let (value, state) =
             self.evaluate(&place, true, |evaluation| evaluation.data(value, &place));
         // An error is reported where the password is needed.
-        (
-            value.ok().flatten().as_ref().and_then(scalar_text),
-            state.sources,
-        )
+        (value.ok().flatten().as_ref().and_then(scalar_text), state.sources)
     }
 
     /// The value is None for `omit`.
@@ -187,11 +169,7 @@ impl Inventory {
         is_tracing: bool,
         start: impl FnOnce(&Rc<Evaluation>) -> Outcome,
     ) -> (Result<Option<Json>, Problem>, State) {
-        let too_costly = || {
-            self.too_costly
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-        };
+        let too_costly = || self.too_costly.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (place.name.clone(), place.location.clone(), is_tracing);
         if let Some((_, problem)) = too_costly().iter().find(|(known, _)| *known == key) {
             return (Err(problem.clone()), State::default());
@@ -224,10 +202,7 @@ fn scalar_text(value: &Json) -> Option<String> {
 
 fn is_collection(value: &Json) -> bool {
     value.is_array()
-        || value.is_object()
-            && marked(value, UNSAFE_KEY)
-                .or(marked(value, VAULT_KEY))
-                .is_none()
+        || value.is_object() && marked(value, UNSAFE_KEY).or(marked(value, VAULT_KEY)).is_none()
 }
 
 impl Evaluation {
@@ -246,15 +221,9 @@ impl Evaluation {
         if !self.is_tracing {
             let by_use = self.inventory.secret_flow().secrecy_at(&place.name, text);
             // `'a' if password else 'b'` doesn't give the password away.
-            self.raise_secrecy(if is_choosing {
-                by_use.min(Secrecy::Likely)
-            } else {
-                by_use
-            });
+            self.raise_secrecy(if is_choosing { by_use.min(Secrecy::Likely) } else { by_use });
         } else if !is_choosing {
-            self.state()
-                .sources
-                .push((place.clone(), text.map(str::to_owned)));
+            self.state().sources.push((place.clone(), text.map(str::to_owned)));
         }
         let is_inner = !self.state().open.is_empty() || last_key(&place.name) != place.name;
         if is_inner && place.name.split('.').any(is_secret_name) {
@@ -305,12 +274,8 @@ impl Evaluation {
     /// An item of a list or a mapping is only evaluated when it's used.
     fn item(self: &Rc<Self>, item: &Json, key: &str, owner: &Place) -> Outcome {
         let place = Place::new(&owner.host, &item_name(&owner.name, key), &owner.location);
-        let text = item
-            .as_str()
-            .or(marked(item, UNSAFE_KEY))
-            .or(marked(item, VAULT_KEY));
-        self.budget
-            .spend(READING + (key.len() + text.map_or(0, str::len)) / 16)?;
+        let text = item.as_str().or(marked(item, UNSAFE_KEY)).or(marked(item, VAULT_KEY));
+        self.budget.spend(READING + (key.len() + text.map_or(0, str::len)) / 16)?;
         if is_collection(item) {
             return self.data(item, &place);
         }
@@ -329,21 +294,14 @@ impl Evaluation {
         self.raise_secrecy(Secrecy::Vault);
         let problem =
             |error| Problem::new(ProblemKind::Vault { what, error }, place.location.clone());
-        self.inventory
-            .decrypt(text)
-            .map_err(problem)
-            .map_err(Fault::Inner)
+        self.inventory.decrypt(text).map_err(problem).map_err(Fault::Inner)
     }
 
     fn template(self: &Rc<Self>, text: &str, place: &Place) -> Outcome {
         self.budget.spend_on_text(text.len())?;
         self.note(place, None);
-        let key = (
-            place.host.clone(),
-            place.name.clone(),
-            text.to_owned(),
-            self.state().is_choosing,
-        );
+        let key =
+            (place.host.clone(), place.name.clone(), text.to_owned(), self.state().is_choosing);
         let known = self.state().results.get(&key).cloned();
         let value = known.map_or_else(|| self.render(text, place), Ok)?;
         self.budget.measure(&value)?;
@@ -356,25 +314,18 @@ impl Evaluation {
             return Err(Fault::Inner(problem));
         }
         self.state().open.push(place.clone());
-        let scope = HostScope {
-            evaluation: Rc::clone(self),
-            host: place.host.clone(),
-        };
+        let scope = HostScope { evaluation: Rc::clone(self), host: place.host.clone() };
         let result = jinja::render(text, &Template { scope, place }).and_then(|value| {
             self.budget.measure(value.defined()?)?;
             let is_outermost = self.state().open.len() == 1;
-            if is_outermost {
-                value.settled()
-            } else {
-                Ok(value)
-            }
+            if is_outermost { value.settled() } else { Ok(value) }
         });
         self.state().open.pop();
         match result {
             Ok(value) => Ok(value),
-            Err(fault @ Fault::Undefined(_)) => Ok(Value::Undefined(Rc::new(Missing::Inner(
-                self.explain(fault, place),
-            )))),
+            Err(fault @ Fault::Undefined(_)) => {
+                Ok(Value::Undefined(Rc::new(Missing::Inner(self.explain(fault, place)))))
+            }
             Err(fault) => Err(Fault::Inner(self.explain(fault, place))),
         }
     }
@@ -405,24 +356,16 @@ impl Evaluation {
             }
             Fault::Limit(reason) => return place.problem(reason, "make it smaller"),
             Fault::Invalid(reason) => (reason, "correct the template"),
-            Fault::Unsupported(reason) => (
-                reason,
-                "`runbook explain ansible-templates` lists what templates can use",
-            ),
+            Fault::Unsupported(reason) => {
+                (reason, "`runbook explain ansible-templates` lists what templates can use")
+            }
         };
         // A reason may quote a word of the template.
         let reason = match place.location.is_decrypted() {
             true => "its template has an error".to_owned(),
-            false => reason
-                .chars()
-                .filter(|c| !c.is_control())
-                .take(300)
-                .collect(),
+            false => reason.chars().filter(|c| !c.is_control()).take(300).collect(),
         };
-        place.problem(
-            reason,
-            format!("{help}; `-e NAME=VALUE` replaces a variable"),
-        )
+        place.problem(reason, format!("{help}; `-e NAME=VALUE` replaces a variable"))
     }
 }
 
@@ -434,9 +377,7 @@ fn endless(open: &[Place], next: &Place) -> Option<Problem> {
         return (open.len() >= MAX_DEPTH).then(|| next.problem(reason, "use fewer"));
     };
     let others = open[first + 1..].iter();
-    let others: Vec<_> = others
-        .map(|p| format!("`{}`", printable(&p.name)))
-        .collect();
+    let others: Vec<_> = others.map(|p| format!("`{}`", printable(&p.name))).collect();
     let reason = match others.is_empty() {
         true => "it refers to itself".to_owned(),
         false => format!("it refers to itself, through {}", others.join(", ")),

@@ -29,12 +29,9 @@ impl HostScope {
             "inventory_dir" => path(inventory.dir_of(host)?),
             "inventory_file" => path(inventory.hosts.get(host.as_str())?.file.as_deref()?),
             "playbook_dir" => path(inventory.context.playbook_dir.as_deref()?),
-            "ansible_config_file" => inventory
-                .context
-                .config
-                .file
-                .as_deref()
-                .map_or(Value::None, path),
+            "ansible_config_file" => {
+                inventory.context.config.file.as_deref().map_or(Value::None, path)
+            }
             // A dry run shows the plan of the real one.
             "ansible_check_mode" | "ansible_diff_mode" => false.into(),
             // As in `ansible-playbook` without options: `-v` must not change a plan either.
@@ -46,24 +43,18 @@ impl HostScope {
                 groups.sort_unstable();
                 groups.into_iter().collect()
             }
-            "groups" => Value::Names(Rc::new(Groups(
-                Rc::clone(&self.evaluation),
-                Value::record([]),
-            ))),
+            "groups" => {
+                Value::Names(Rc::new(Groups(Rc::clone(&self.evaluation), Value::record([]))))
+            }
             "hostvars" => Value::Names(Rc::new(HostVars(Rc::clone(&self.evaluation)))),
             _ => return None,
         })
     }
 
     fn fact(&self, name: &str) -> Option<Value> {
-        let fact = name
-            .strip_prefix("ansible_")
-            .filter(|f| facts::is_gathered(f))?;
+        let fact = name.strip_prefix("ansible_").filter(|f| facts::is_gathered(f))?;
         let Some(facts) = self.evaluation.inventory.facts.get(&self.host) else {
-            self.evaluation
-                .state()
-                .missing_facts
-                .insert(self.host.clone());
+            self.evaluation.state().missing_facts.insert(self.host.clone());
             return None;
         };
         match fact {
@@ -81,20 +72,12 @@ impl Names for HostScope {
 
     fn get(&self, name: &str) -> Outcome<Option<Value>> {
         let own = || {
-            self.evaluation
-                .state()
-                .read
-                .insert((self.host.clone(), name.to_owned()));
+            self.evaluation.state().read.insert((self.host.clone(), name.to_owned()));
             self.evaluation.inventory.var(&self.host, name)?;
             let (scope, name) = (self.clone(), name.to_owned());
-            Some(Value::Lazy(Rc::new(move || {
-                scope.evaluation.variable(&scope.host, &name)
-            })))
+            Some(Value::Lazy(Rc::new(move || scope.evaluation.variable(&scope.host, &name))))
         };
-        match (
-            self.special(name).or_else(own).or_else(|| self.fact(name)),
-            name,
-        ) {
+        match (self.special(name).or_else(own).or_else(|| self.fact(name)), name) {
             (Some(value), _) => self.evaluation.budget.measure(&value).map(|()| Some(value)),
             // As in Ansible, these two are defined even if the inventory doesn't set them.
             (_, "ansible_host" | "ansible_ssh_host") => Ok(Some(self.host.as_str().into())),
@@ -106,13 +89,7 @@ impl Names for HostScope {
 
 impl Evaluation {
     fn paid_names<'a>(&self, names: impl Iterator<Item = &'a str>) -> Outcome<Vec<String>> {
-        names
-            .map(|name| {
-                self.budget
-                    .spend_on_text(name.len())
-                    .map(|()| name.to_owned())
-            })
-            .collect()
+        names.map(|name| self.budget.spend_on_text(name.len()).map(|()| name.to_owned())).collect()
     }
 }
 
@@ -120,8 +97,7 @@ struct HostVars(Rc<Evaluation>);
 
 impl Names for HostVars {
     fn names(&self) -> Outcome<Vec<String>> {
-        self.0
-            .paid_names(self.0.inventory.hosts.keys().map(String::as_str))
+        self.0.paid_names(self.0.inventory.hosts.keys().map(String::as_str))
     }
 
     fn get(&self, name: &str) -> Outcome<Option<Value>> {
@@ -148,9 +124,7 @@ impl Names for Groups {
             self.1.insert(key.clone(), Value::from_iter(names))?;
         }
         let hosts = self.1.get(&key)?;
-        hosts
-            .iter()
-            .try_for_each(|hosts| self.0.budget.measure(hosts))?;
+        hosts.iter().try_for_each(|hosts| self.0.budget.measure(hosts))?;
         Ok(hosts)
     }
 }

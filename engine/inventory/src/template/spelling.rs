@@ -21,9 +21,7 @@ impl Inventory {
         match (self.follow(host, written), value) {
             (Json::Array(written), Json::Array(items)) if written.len() == items.len() => {
                 let pairs = written.iter().zip(items);
-                pairs
-                    .map(|(written, item)| self.respell(host, written, item))
-                    .collect()
+                pairs.map(|(written, item)| self.respell(host, written, item)).collect()
             }
             (Json::Object(written), Json::Object(fields)) => {
                 // A field that evaluates to `omit` is missing.

@@ -19,15 +19,10 @@ fn specs(case: &Path) -> Vec<InventorySpec> {
             let entries = std::fs::read_dir(case)
                 .unwrap()
                 .map(|e| e.unwrap().file_name().into_string().unwrap());
-            entries
-                .filter(|n| n.starts_with("hosts"))
-                .collect::<Vec<_>>()
+            entries.filter(|n| n.starts_with("hosts")).collect::<Vec<_>>()
         }
     };
-    names
-        .into_iter()
-        .map(|n| InventorySpec::new(case.join(n).to_string_lossy()))
-        .collect()
+    names.into_iter().map(|n| InventorySpec::new(case.join(n).to_string_lossy())).collect()
 }
 
 fn render(diagnostic: &dyn Diagnostic) -> String {
@@ -62,9 +57,8 @@ fn outcome(case: &Path) -> String {
                 match inventory.members_of(group.trim(), &Overrides::default()) {
                     Ok(members) => {
                         for member in members {
-                            let connection = inventory
-                                .connection(&member.host, &Overrides::default())
-                                .unwrap();
+                            let connection =
+                                inventory.connection(&member.host, &Overrides::default()).unwrap();
                             out.push_str(&format!("{connection:#?}\n{member:#?}\n"));
                         }
                     }
@@ -80,10 +74,8 @@ fn outcome(case: &Path) -> String {
 
 #[test]
 fn cases_give_the_expected_result() {
-    let mut cases: Vec<PathBuf> = std::fs::read_dir("tests/cases")
-        .unwrap()
-        .map(|e| e.unwrap().path())
-        .collect();
+    let mut cases: Vec<PathBuf> =
+        std::fs::read_dir("tests/cases").unwrap().map(|e| e.unwrap().path()).collect();
     cases.sort();
     assert!(cases.len() > 40, "cases are missing");
     for case in cases {
@@ -93,12 +85,7 @@ fn cases_give_the_expected_result() {
             let expected: serde_json::Value = serde_json::from_str(&text).unwrap();
             let inventory = load(&specs(&case), &StdFiles::default())
                 .unwrap_or_else(|e| panic!("{}", render(&e)));
-            assert_eq!(
-                list_json(&inventory, None, Secrets::Shown),
-                expected,
-                "{}",
-                case.display()
-            );
+            assert_eq!(list_json(&inventory, None, Secrets::Shown), expected, "{}", case.display());
         } else {
             let settings = || {
                 let mut s = insta::Settings::clone_current();

@@ -109,26 +109,12 @@ proptest! {
 
 #[test]
 fn huge_and_deep_input_never_panics() {
-    exercise(
-        "hosts.ini",
-        format!("h a={}\n", "x".repeat(100_000)).as_bytes(),
-    );
+    exercise("hosts.ini", format!("h a={}\n", "x".repeat(100_000)).as_bytes());
     exercise("hosts.ini", format!("{}\n", "[".repeat(100_000)).as_bytes());
-    exercise(
-        "hosts.ini",
-        format!("h a={}\n", "(".repeat(100_000)).as_bytes(),
-    );
+    exercise("hosts.ini", format!("h a={}\n", "(".repeat(100_000)).as_bytes());
     exercise("hosts.yml", "{".repeat(100_000).as_bytes());
-    exercise(
-        "hosts.yml",
-        format!("a: {}\n", "- ".repeat(10_000)).as_bytes(),
-    );
+    exercise("hosts.yml", format!("a: {}\n", "- ".repeat(10_000)).as_bytes());
     exercise("hosts.ini", b"h\0ost a=\0\n\x1b[2J\n");
-    let chain: String = (0..500)
-        .map(|i| format!("[g{i}:children]\ng{}\n", i + 1))
-        .collect();
-    exercise(
-        "hosts.ini",
-        format!("{chain}[g500]\nh etcd_cluster=x\n").as_bytes(),
-    );
+    let chain: String = (0..500).map(|i| format!("[g{i}:children]\ng{}\n", i + 1)).collect();
+    exercise("hosts.ini", format!("{chain}[g500]\nh etcd_cluster=x\n").as_bytes());
 }

@@ -27,20 +27,13 @@ fn open(top: &Path, files: &Value, environment: &Value) -> Inventory {
     let mut environment: BTreeMap<String, String> =
         serde_json::from_value(environment.clone()).unwrap();
     environment.insert("HOME".into(), top.join("home").display().to_string());
-    let process = Process {
-        directory: top.to_owned(),
-        environment,
-    };
+    let process = Process { directory: top.to_owned(), environment };
     let config = AnsibleConfig::read(&process, &StdFiles::default()).unwrap();
     let specs = config.inventories(&process).into_iter();
-    let specs: Vec<_> = specs
-        .map(|name| InventorySpec::new(top.join(name).to_string_lossy()))
-        .collect();
+    let specs: Vec<_> =
+        specs.map(|name| InventorySpec::new(top.join(name).to_string_lossy())).collect();
     let context = Context {
-        vaults: Vaults {
-            ids: config.vault_ids(&process),
-            ask: None,
-        },
+        vaults: Vaults { ids: config.vault_ids(&process), ask: None },
         playbook_dir: Some(top.to_owned()),
         process,
         config,
@@ -82,12 +75,9 @@ fn connects_as_ansible_does() {
         let mut inventory = open(top.path(), &case["files"], &case["environment"]);
         let file = format!("@{}/extra.yml", top.path().display());
         let extra = case["extra"].as_array().unwrap().iter();
-        let extra: Vec<_> = extra
-            .map(|text| text.as_str().unwrap().replace("@extra.yml", &file))
-            .collect();
-        inventory
-            .add_extra_vars(&extra, None, &StdFiles::default())
-            .unwrap();
+        let extra: Vec<_> =
+            extra.map(|text| text.as_str().unwrap().replace("@extra.yml", &file)).collect();
+        inventory.add_extra_vars(&extra, None, &StdFiles::default()).unwrap();
         for (host, expected) in case["hosts"].as_object().unwrap() {
             let ours = settings(&inventory, &HostName::new(host));
             for (name, value) in expected.as_object().unwrap() {

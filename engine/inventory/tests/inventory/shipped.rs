@@ -37,11 +37,7 @@ fn local_inventory_is_valid() {
             "{}",
             m.data_dir
         );
-        assert!(
-            m.control_pki_dir.ends_with("/.demo/pki"),
-            "{}",
-            m.control_pki_dir
-        );
+        assert!(m.control_pki_dir.ends_with("/.demo/pki"), "{}", m.control_pki_dir);
     }
 }
 

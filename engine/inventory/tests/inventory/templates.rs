@@ -14,28 +14,15 @@ const ANSWERS: &[u8] = include_bytes!("../oracle/templates.jsonl.gz");
 
 /// Template number N is the variable `tN`.
 fn inventory(setting: &Value, cases: &[Value]) -> Inventory {
-    let templates = cases
-        .iter()
-        .enumerate()
-        .map(|(n, case)| (format!("t{n}"), case["template"].clone()));
+    let templates =
+        cases.iter().enumerate().map(|(n, case)| (format!("t{n}"), case["template"].clone()));
     let files = MemoryFiles::new(&[
-        (
-            "i/hosts.yml",
-            setting["inventory"].as_str().unwrap().as_bytes(),
-        ),
-        (
-            "i/host_vars/e1.example",
-            Value::from_iter(templates).to_string().as_bytes(),
-        ),
+        ("i/hosts.yml", setting["inventory"].as_str().unwrap().as_bytes()),
+        ("i/host_vars/e1.example", Value::from_iter(templates).to_string().as_bytes()),
     ]);
     let mut context = Context::default();
     context.process.environment = serde_json::from_value(setting["environment"].clone()).unwrap();
-    load_in(
-        &[InventorySpec::new("i/hosts.yml")],
-        &files,
-        Arc::new(context),
-    )
-    .unwrap()
+    load_in(&[InventorySpec::new("i/hosts.yml")], &files, Arc::new(context)).unwrap()
 }
 
 #[test]
@@ -43,10 +30,7 @@ fn a_template_gives_the_value_of_ansible_or_an_error() {
     let packed =
         std::env::var_os("TEMPLATES").map_or(ANSWERS.to_vec(), |file| std::fs::read(file).unwrap());
     let text = std::io::read_to_string(flate2::read::GzDecoder::new(&packed[..])).unwrap();
-    let lines: Vec<Value> = text
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect();
+    let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let (mut same, mut refused, mut wrong) = (0, 0, Vec::new());
     for cases in lines[1..].chunks(20) {
         let inventory = inventory(&lines[0], cases);
@@ -56,10 +40,7 @@ fn a_template_gives_the_value_of_ansible_or_an_error() {
             let reread = |value: Value| serde_json::from_str(&value.to_string()).unwrap();
             let ours = ours.map(|var| var.map_or(json!("(omitted)"), |var| reread(var.value)));
             // As text, the order of keys counts too.
-            match (
-                ours.map(|value| value.to_string()),
-                case.get("value").map(Value::to_string),
-            ) {
+            match (ours.map(|value| value.to_string()), case.get("value").map(Value::to_string)) {
                 (Ok(ours), Some(theirs)) if ours == theirs => same += 1,
                 (Err(_), None) => {}
                 (Err(problem), Some(_)) if case["everyday"] == false => {
@@ -81,9 +62,7 @@ fn count_of_a_list_names_an_alternative_that_works() {
     let value = |expression: &str| {
         let host = json!({"LIST": [1, 2, 1], "ITEM": 1, "x": format!("{{{{ {expression} }}}}")});
         let text = json!({"all": {"hosts": {"h": host}}}).to_string();
-        read("hosts.yml", text.as_bytes())
-            .unwrap()
-            .value(&HostName::new("h"), "x")
+        read("hosts.yml", text.as_bytes()).unwrap().value(&HostName::new("h"), "x")
     };
     let message = value("LIST.count(ITEM)").unwrap_err().to_string();
     let advice = message.rsplit('`').nth(1).unwrap();
@@ -98,17 +77,12 @@ fn filters_and_tests_of_minijinja_still_work() {
         ("({'a': 1} | chain({'b': 2})).b", json!(2)),
         ("text is startingwith 'on'", json!(true)),
         ("text | lines | select('endingwith', 'o')", json!(["two"])),
-        (
-            "[1 is int, text is int, text is safe]",
-            json!([true, false, false]),
-        ),
+        ("[1 is int, text is int, text is safe]", json!([true, false, false])),
         ("typo | lines | default(1)", json!(1)),
     ] {
         let host = json!({"text": "one\ntwo\n", "x": format!("{{{{ {expression} }}}}")});
         let text = json!({"all": {"hosts": {"h": host}}}).to_string();
-        let found = read("hosts.yml", text.as_bytes())
-            .unwrap()
-            .value(&HostName::new("h"), "x");
+        let found = read("hosts.yml", text.as_bytes()).unwrap().value(&HostName::new("h"), "x");
         assert_eq!(found.unwrap().unwrap().value, expected, "{expression}");
     }
 }

@@ -28,10 +28,7 @@ fn codes(errors: &Errors) -> Vec<&'static str> {
 #[test]
 fn reads_address_and_port() {
     let c = connection("h").unwrap();
-    assert_eq!(
-        (c.address.as_str(), c.port, c.transport),
-        ("h", None, Transport::Ssh)
-    );
+    assert_eq!((c.address.as_str(), c.port, c.transport), ("h", None, Transport::Ssh));
     let c = connection("h:2222").unwrap();
     assert_eq!(c.port, Some(2222));
     let c = connection("h ansible_host=192.0.2.1 ansible_port='22'").unwrap();
@@ -49,32 +46,19 @@ fn prefers_ansible_ssh_names() {
 #[test]
 fn ignores_host_port_and_user_of_groups() {
     let c = connection("h host=192.0.2.9 port=23 user=u private_key_file=~/k become=yes").unwrap();
-    assert_eq!(
-        (c.address.as_str(), c.port, c.user.as_deref()),
-        ("192.0.2.9", Some(23), Some("u"))
-    );
-    assert_eq!(
-        (c.private_key_file.as_deref(), c.r#become.is_some()),
-        (Some("~/k"), true)
-    );
-    let inventory = read(
-        "hosts.ini",
-        b"[etcd]\nh\n[etcd:vars]\nport=8080\nuser=www\nhost=service\n",
-    )
-    .unwrap();
-    let c = inventory
-        .connection(&host("h"), &Overrides::default())
-        .unwrap();
+    assert_eq!((c.address.as_str(), c.port, c.user.as_deref()), ("192.0.2.9", Some(23), Some("u")));
+    assert_eq!((c.private_key_file.as_deref(), c.r#become.is_some()), (Some("~/k"), true));
+    let inventory =
+        read("hosts.ini", b"[etcd]\nh\n[etcd:vars]\nport=8080\nuser=www\nhost=service\n").unwrap();
+    let c = inventory.connection(&host("h"), &Overrides::default()).unwrap();
     assert_eq!((c.address.as_str(), c.port, c.user), ("h", None, None));
 }
 
 #[test]
 fn command_line_overrides_the_inventory() {
-    let inventory = read(
-        "hosts.ini",
-        b"h ansible_user=a ansible_timeout=5 ansible_private_key_file=k\n",
-    )
-    .unwrap();
+    let inventory =
+        read("hosts.ini", b"h ansible_user=a ansible_timeout=5 ansible_private_key_file=k\n")
+            .unwrap();
     let overrides = Overrides {
         user: Some("b".into()),
         connect_timeout_s: Some(9),
@@ -83,11 +67,7 @@ fn command_line_overrides_the_inventory() {
     };
     let c = inventory.connection(&host("h"), &overrides).unwrap();
     assert_eq!(
-        (
-            c.user.as_deref(),
-            c.connect_timeout_s,
-            c.private_key_file.as_deref()
-        ),
+        (c.user.as_deref(), c.connect_timeout_s, c.private_key_file.as_deref()),
         (Some("b"), Some(9), Some("k"))
     );
     assert_eq!(c.r#become.unwrap().user, "root");
@@ -116,29 +96,18 @@ fn refuses_hostile_connection_values() {
     let c =
         connection("h ansible_ssh_common_args='-o ProxyCommand=\"$(touch /tmp/x)\" `id` \\$HOME'")
             .unwrap();
-    assert_eq!(
-        c.ssh_args,
-        ["-o", "ProxyCommand=$(touch /tmp/x)", "`id`", "$HOME"]
-    );
+    assert_eq!(c.ssh_args, ["-o", "ProxyCommand=$(touch /tmp/x)", "`id`", "$HOME"]);
 }
 
 #[test]
 fn reports_all_errors_of_a_member() {
-    let inventory = read(
-        "hosts.ini",
-        b"[etcd]\nh ansible_port=x etcd_client_port=y etcd_data_dir=/\n",
-    )
-    .unwrap();
-    let errors = inventory
-        .member_spec(&host("h"), "etcd", &Overrides::default())
-        .unwrap_err();
+    let inventory =
+        read("hosts.ini", b"[etcd]\nh ansible_port=x etcd_client_port=y etcd_data_dir=/\n")
+            .unwrap();
+    let errors = inventory.member_spec(&host("h"), "etcd", &Overrides::default()).unwrap_err();
     assert_eq!(codes(&errors), ["value", "value", "path"]);
     assert_eq!(
-        errors
-            .problems()
-            .iter()
-            .map(|p| p.location.column())
-            .collect::<Vec<_>>(),
+        errors.problems().iter().map(|p| p.location.column()).collect::<Vec<_>>(),
         [16, 35, 51]
     );
 }
@@ -150,11 +119,9 @@ fn shows_where_variables_were_written() {
         ("inv/group_vars/etcd.yml", b"---\nc:\n  - x\n"),
         ("inv/host_vars/h", b"d: 4\n"),
     ]);
-    let inventory = runbook_inventory::load(
-        &[runbook_inventory::InventorySpec::new("inv/hosts.ini")],
-        &files,
-    )
-    .unwrap();
+    let inventory =
+        runbook_inventory::load(&[runbook_inventory::InventorySpec::new("inv/hosts.ini")], &files)
+            .unwrap();
     let lines: Vec<String> = vars(&inventory, &host("h"), Secrets::Masked)
         .into_iter()
         .map(|v| format!("{}={} {}", v.name, v.value, v.origin))
@@ -173,19 +140,13 @@ fn shows_where_variables_were_written() {
 fn disagreements(text: &str) -> Vec<String> {
     let inventory: Inventory = read("hosts.ini", text.as_bytes()).unwrap();
     let found = inventory.disagreements(&host("h"));
-    found
-        .into_iter()
-        .map(|d| format!("{}: {} or {}", d.name, d.winner, d.other))
-        .collect()
+    found.into_iter().map(|d| format!("{}: {} or {}", d.name, d.winner, d.other)).collect()
 }
 
 #[test]
 fn reports_groups_that_disagree() {
     let two = "[a]\nh\n[b]\nh\n[a:vars]\nv=1\nw=1\n[b:vars]\nv=2\nw=1\n";
-    assert_eq!(
-        disagreements(two),
-        ["v: hosts.ini:9:3 (group `b`) or hosts.ini:6:3 (group `a`)"]
-    );
+    assert_eq!(disagreements(two), ["v: hosts.ini:9:3 (group `b`) or hosts.ini:6:3 (group `a`)"]);
     assert_eq!(
         disagreements(&format!("{two}[c:children]\nb\n[c:vars]\nv=3\n")),
         disagreements(two),
@@ -201,10 +162,7 @@ fn reports_groups_that_disagree() {
         [""; 0],
         "the higher priority wins"
     );
-    assert_eq!(
-        disagreements("[a]\nh\n[a:vars]\nv=1\n[all:vars]\nv=2\n"),
-        [""; 0]
-    );
+    assert_eq!(disagreements("[a]\nh\n[a:vars]\nv=1\n[all:vars]\nv=2\n"), [""; 0]);
 }
 
 #[test]
@@ -215,22 +173,12 @@ fn masks_passwords() {
     )
     .unwrap();
     let listed = list_json(&inventory, None, Secrets::Masked).to_string();
-    assert!(
-        !listed.contains("hunter2") && listed.contains("shown"),
-        "{listed}"
-    );
+    assert!(!listed.contains("hunter2") && listed.contains("shown"), "{listed}");
     assert!(!format!("{inventory:?}").contains("hunter2"));
-    assert!(
-        list_json(&inventory, None, Secrets::Shown)
-            .to_string()
-            .contains("hunter2")
-    );
+    assert!(list_json(&inventory, None, Secrets::Shown).to_string().contains("hunter2"));
     let warnings = inventory.connection_warnings(&host("h"));
     assert_eq!(warnings.len(), 2);
-    assert!(matches!(
-        *warnings[0].kind,
-        ProblemKind::PlainPassword { .. }
-    ));
+    assert!(matches!(*warnings[0].kind, ProblemKind::PlainPassword { .. }));
 }
 
 #[test]
@@ -265,33 +213,16 @@ fn reads_comma_separated_hosts() {
     .unwrap();
     let hosts: Vec<&str> = inventory.hosts().iter().map(HostName::as_str).collect();
     assert_eq!(hosts, ["h1", "h2", "h[1:2]"]);
-    assert_eq!(
-        inventory
-            .connection(&host("h2"), &Overrides::default())
-            .unwrap()
-            .port,
-        Some(2222)
-    );
+    assert_eq!(inventory.connection(&host("h2"), &Overrides::default()).unwrap().port, Some(2222));
 }
 
 #[test]
 fn refuses_members_of_an_undefined_group() {
     let inventory = read("hosts.ini", b"[etcd]\n").unwrap();
-    assert_eq!(
-        inventory.members_of("etcd", &Overrides::default()).unwrap(),
-        []
-    );
-    let errors = inventory
-        .members_of("etdc", &Overrides::default())
-        .unwrap_err();
-    assert_eq!(
-        errors.problems()[0].to_string(),
-        "the inventory: group `etdc` is not defined"
-    );
-    assert_eq!(
-        errors.problems()[0].kind.help().as_deref(),
-        Some("did you mean `etcd`?")
-    );
+    assert_eq!(inventory.members_of("etcd", &Overrides::default()).unwrap(), []);
+    let errors = inventory.members_of("etdc", &Overrides::default()).unwrap_err();
+    assert_eq!(errors.problems()[0].to_string(), "the inventory: group `etdc` is not defined");
+    assert_eq!(errors.problems()[0].kind.help().as_deref(), Some("did you mean `etcd`?"));
 }
 
 #[test]
@@ -301,11 +232,6 @@ fn reports_each_warning_once() {
         b"[etcd]\ne[1:3]\n[etcd:vars]\nansible_become_password=x\netcd_dta_dir=/x\n",
     )
     .unwrap();
-    assert_eq!(
-        inventory
-            .warnings_for(inventory.hosts(), &Overrides::default())
-            .len(),
-        2
-    );
+    assert_eq!(inventory.warnings_for(inventory.hosts(), &Overrides::default()).len(), 2);
     assert_eq!(inventory.passwords(&host("e1")).sudo.unwrap().expose(), "x");
 }

@@ -16,10 +16,8 @@ const METADATA: [&str; 9] = [
     "ownerReferences",
 ];
 /// With these, a claim counts as bound before it is, and becomes Lost.
-const BINDING: [&str; 2] = [
-    "pv.kubernetes.io/bind-completed",
-    "pv.kubernetes.io/bound-by-controller",
-];
+const BINDING: [&str; 2] =
+    ["pv.kubernetes.io/bind-completed", "pv.kubernetes.io/bound-by-controller"];
 /// The API server adds these to a Job, and two of them contain its uid.
 const JOB_LABELS: [&str; 4] = [
     "controller-uid",
@@ -49,10 +47,7 @@ pub(super) fn of(object: &Object) -> Object {
         // The token names the account's old uid. Its controller makes a new one.
         "Secret" if object.text("/type") == "kubernetes.io/service-account-token" => {
             remove("", &["data"]);
-            remove(
-                "/metadata/annotations",
-                &["kubernetes.io/service-account.uid"],
-            );
+            remove("/metadata/annotations", &["kubernetes.io/service-account.uid"]);
         }
         _ => {}
     }

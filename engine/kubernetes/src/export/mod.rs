@@ -87,12 +87,7 @@ impl<'a> Exporter<'a> {
         let neighbors = self.content.objects.iter().collect();
         for object in &self.content.objects {
             match selection::why_left_out(object, &neighbors) {
-                Some(why) => self
-                    .export
-                    .left_out
-                    .entry(why)
-                    .or_default()
-                    .push(object.title()),
+                Some(why) => self.export.left_out.entry(why).or_default().push(object.title()),
                 None => created.push(object),
             }
         }
@@ -105,14 +100,10 @@ impl<'a> Exporter<'a> {
     fn add_file(&mut self, folder: &str, object: &Object, extension: &str, text: String) -> String {
         let is_safe = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.');
         let title = object.title().to_ascii_lowercase();
-        let name = title
-            .chars()
-            .map(|c| Some(c).filter(is_safe).unwrap_or('-'));
+        let name = title.chars().map(|c| Some(c).filter(is_safe).unwrap_or('-'));
         let name: String = name.take(100).collect();
         let number = self.export.files.len() + 1;
-        let width = (self.content.objects.len() + self.content.shared.len())
-            .to_string()
-            .len();
+        let width = (self.content.objects.len() + self.content.shared.len()).to_string().len();
         let path = format!("{folder}{number:0width$}-{name}.{extension}");
         self.export.files.insert(path.clone(), text);
         format!("{}/{path}", self.directory)
@@ -142,9 +133,7 @@ impl<'a> Exporter<'a> {
     /// `kubectl` looks up all kinds before it creates anything, so definitions need a command of their
     /// own. Deleting a namespace leaves them alone.
     fn add_definitions(&mut self, created: &[&Object]) {
-        let used = created
-            .iter()
-            .filter_map(|object| self.definition_of(object));
+        let used = created.iter().filter_map(|object| self.definition_of(object));
         let used: BTreeMap<_, _> = used.map(|found| (found.name(), found)).collect();
         for definition in used.into_values() {
             let path = self.add_yaml("cluster/", definition, manifest::of(definition));
@@ -159,9 +148,7 @@ impl<'a> Exporter<'a> {
         let mut manifest = manifest::of(object);
         if self.definition_of(object).is_some() && !self.has_status_subresource(object) {
             let status = object.json.get("status").cloned();
-            status
-                .into_iter()
-                .for_each(|status| manifest.json["status"] = status);
+            status.into_iter().for_each(|status| manifest.json["status"] = status);
         }
         if self.has_lost_disk(object) {
             manifest.remove("/spec", "volumeName");
@@ -191,16 +178,10 @@ impl<'a> Exporter<'a> {
         let has_label = |object: &Object| object.json["metadata"]["labels"][NAME_LABEL].is_string();
         let files = match created.iter().all(|o| has_label(o) == o.is_namespace()) {
             true => format!(" -f {} -l '!{NAME_LABEL}'", self.directory),
-            false => others
-                .iter()
-                .filter_map(path)
-                .flat_map(|path| [" -f ", path])
-                .collect(),
+            false => others.iter().filter_map(path).flat_map(|path| [" -f ", path]).collect(),
         };
         let first = namespaces.iter().filter_map(path);
-        self.export
-            .commands
-            .extend(first.map(|path| create_if_missing(path)));
+        self.export.commands.extend(first.map(|path| create_if_missing(path)));
         self.create_default_account();
         if !others.is_empty() {
             self.export.commands.push(format!("kubectl create{files}"));
@@ -229,9 +210,7 @@ impl<'a> Exporter<'a> {
 
     fn has_status_subresource(&self, object: &Object) -> bool {
         let used = object.text("/apiVersion").rsplit('/').next();
-        let versions = self
-            .definition_of(object)
-            .map(|found| found.list("/spec/versions"));
+        let versions = self.definition_of(object).map(|found| found.list("/spec/versions"));
         versions.unwrap_or_default().iter().any(|version| {
             version["name"].as_str() == used && version["subresources"]["status"].is_object()
         })
@@ -239,17 +218,9 @@ impl<'a> Exporter<'a> {
 
     /// Built-in controllers compute a status again, but operators may keep their state in it.
     fn restore_status(&mut self, object: &Object) {
-        let status = object
-            .json
-            .get("status")
-            .filter(|_| self.has_status_subresource(object));
+        let status = object.json.get("status").filter(|_| self.has_status_subresource(object));
         if let (Some(status), Some(path)) = (status, self.paths.get(object.uid()).cloned()) {
-            self.patch(
-                object,
-                &path,
-                " --subresource status",
-                &json!({"status": status}),
-            );
+            self.patch(object, &path, " --subresource status", &json!({"status": status}));
         }
     }
 
@@ -274,12 +245,7 @@ impl<'a> Exporter<'a> {
             owner["uid"] = mark.into();
             owners.push(owner);
         }
-        if let Some(path) = self
-            .paths
-            .get(object.uid())
-            .cloned()
-            .filter(|_| !owners.is_empty())
-        {
+        if let Some(path) = self.paths.get(object.uid()).cloned().filter(|_| !owners.is_empty()) {
             let file = self.add_patch(object, &json!({"metadata": {"ownerReferences": owners}}));
             let command =
                 format!("kubectl patch -f {path} --type merge -p \"$(sed{edits} <{file})\"");

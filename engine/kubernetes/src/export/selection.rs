@@ -32,17 +32,7 @@ const ORDER: [&str; 20] = [
 
 /// Kinds that built-in controllers make, and the kinds that they make them for.
 const MADE_FOR: [(&str, &[&str]); 7] = [
-    (
-        "Pod",
-        &[
-            "ReplicaSet",
-            "ReplicationController",
-            "StatefulSet",
-            "DaemonSet",
-            "Job",
-            "Node",
-        ],
-    ),
+    ("Pod", &["ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job", "Node"]),
     ("ReplicaSet", &["Deployment"]),
     ("ControllerRevision", &["StatefulSet", "DaemonSet"]),
     ("Job", &["CronJob"]),
@@ -105,10 +95,7 @@ pub(super) fn is_default_account(object: &Object) -> bool {
 
 fn is_made_by_kubernetes(object: &Object, all: &Neighbors) -> bool {
     let kind = object.built_in_kind();
-    let makers = MADE_FOR
-        .iter()
-        .filter(|(made, _)| *made == kind)
-        .flat_map(|(_, makers)| *makers);
+    let makers = MADE_FOR.iter().filter(|(made, _)| *made == kind).flat_map(|(_, makers)| *makers);
     let makers: Vec<_> = makers.collect();
     let mut owners = object.list("/metadata/ownerReferences").iter();
     owners.any(|owner| owner["controller"] == true && makers.iter().any(|m| owner["kind"] == **m))
@@ -124,9 +111,7 @@ fn is_paused(object: &Object) -> bool {
 /// A paused Deployment makes no ReplicaSet, and its template may never have been rolled out.
 fn has_paused_owner(object: &Object, all: &Neighbors) -> bool {
     object.built_in_kind() == "ReplicaSet"
-        && object
-            .controllers()
-            .any(|uid| all.paused_deployments.contains(uid))
+        && object.controllers().any(|uid| all.paused_deployments.contains(uid))
 }
 
 /// Whether some pods had an earlier template, which the object's controller won't use again.

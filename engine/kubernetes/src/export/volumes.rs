@@ -31,10 +31,7 @@ impl<'a> Volumes<'a> {
     pub(super) fn new(content: &'a NamespaceContent) -> Self {
         let by_name = |objects: &'a [Object]| -> ByName<'a> {
             let volumes = objects.iter().filter(|o| o.kind() == "PersistentVolume");
-            volumes
-                .rev()
-                .map(|volume| (volume.name(), volume))
-                .collect()
+            volumes.rev().map(|volume| (volume.name(), volume)).collect()
         };
         Self {
             shared: by_name(&content.shared),
@@ -126,10 +123,9 @@ impl Exporter<'_> {
                 "was deleted, but its disk was retained, so it is created again. If the disk is gone, {instead}"
             ),
             (None, false) if policy(&volume) == "Retain" => return None,
-            (None, false) => format!(
-                "has the reclaim policy {}. If it is gone, {instead}",
-                policy(&volume)
-            ),
+            (None, false) => {
+                format!("has the reclaim policy {}. If it is gone, {instead}", policy(&volume))
+            }
         })
     }
 }

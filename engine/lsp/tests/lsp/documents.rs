@@ -7,21 +7,12 @@ use crate::{runbook, step};
 
 #[test]
 fn reports_errors_of_an_unsaved_library_at_its_import() {
-    let text = format!(
-        "import \"lib/members.etcdrb\"\n{}",
-        runbook("verify-members(members)")
-    );
+    let text = format!("import \"lib/members.etcdrb\"\n{}", runbook("verify-members(members)"));
     let mut editor = Editor::open(&text);
     assert!(editor.diagnostics.is_empty());
     let uri = format!("file://{}/lib/members.etcdrb", playbooks().display());
-    editor.notify(
-        "didOpen",
-        json!({"textDocument": {"uri": uri, "text": "procedure p("}}),
-    );
-    assert_eq!(
-        editor.text_in(&editor.diagnostics[0]["range"]),
-        "\"lib/members.etcdrb\""
-    );
+    editor.notify("didOpen", json!({"textDocument": {"uri": uri, "text": "procedure p("}}));
+    assert_eq!(editor.text_in(&editor.diagnostics[0]["range"]), "\"lib/members.etcdrb\"");
     editor.notify("didClose", json!({"textDocument": {"uri": uri}}));
     assert!(editor.diagnostics.is_empty());
 }
@@ -29,24 +20,16 @@ fn reports_errors_of_an_unsaved_library_at_its_import() {
 #[test]
 fn shows_what_a_step_leaves_of_quorum() {
     let guarded = |head: &str, line: &str| {
-        runbook(&format!(
-            "step \"x\" on {head} {{\n require quorum-safe(members)\n {line}\n }}"
-        ))
+        runbook(&format!("step \"x\" on {head} {{\n require quorum-safe(members)\n {line}\n }}"))
     };
     let (restart, stop) = ("service etcd restarted", "service etcd stopped");
     let one_at_a_time = "2/3 healthy, can lose 0 · 4/5 healthy, can lose 1";
     for (text, expected) in [
-        (
-            guarded("members rolling 1", "reboot within 5m"),
-            one_at_a_time,
-        ),
+        (guarded("members rolling 1", "reboot within 5m"), one_at_a_time),
         (guarded("members rolling 1", restart), one_at_a_time),
         (guarded("first(members) rolling 1", stop), one_at_a_time),
         (
-            format!(
-                "import \"lib/members.etcdrb\"\n{}",
-                runbook("restart-rolling(members, 1m)")
-            ),
+            format!("import \"lib/members.etcdrb\"\n{}", runbook("restart-rolling(members, 1m)")),
             one_at_a_time,
         ),
         (
@@ -61,10 +44,7 @@ fn shows_what_a_step_leaves_of_quorum() {
             guarded("members rolling 1", stop),
             "0/3 is refused by quorum-safe · 0/5 is refused by quorum-safe",
         ),
-        (
-            step(restart),
-            "0/3 healthy, NO QUORUM · 0/5 healthy, NO QUORUM",
-        ),
+        (step(restart), "0/3 healthy, NO QUORUM · 0/5 healthy, NO QUORUM"),
         (step("service chrony restarted"), ""),
     ] {
         let lenses = Editor::open(&text).ask("codeLens");
@@ -84,24 +64,13 @@ fn outlines_an_unfinished_file() {
     let outline = Editor::open(text).ask("documentSymbol");
     assert_eq!(texts(&outline, "/name"), ["r"]);
     assert_eq!(texts(&outline[0]["children"], "/name"), ["a", "why"]);
-    assert_eq!(
-        texts(&outline[0]["children"][1]["children"], "/name"),
-        ["Stop {a}"]
-    );
+    assert_eq!(texts(&outline[0]["children"][1]["children"], "/name"), ["Stop {a}"]);
 }
 
 #[test]
 fn highlights_an_unfinished_file() {
     let editor = Editor::open("step \"😀\" on all { # why\r\n  directory \"/{run.id}\" mode 0755");
-    let [
-        keyword,
-        function,
-        property,
-        variable,
-        string,
-        number,
-        comment,
-    ] = [0, 1, 3, 4, 5, 6, 7];
+    let [keyword, function, property, variable, string, number, comment] = [0, 1, 3, 4, 5, 6, 7];
     let expected = [
         ("step", keyword),
         ("\"😀\"", string),
@@ -125,26 +94,10 @@ fn refuses_bad_requests_and_keeps_serving() {
     let command = |name| json!({"command": name, "arguments": [URI]});
     for (method, params, reason) in [
         ("workspace/symbol", json!({}), "isn't supported"),
-        (
-            "textDocument/hover",
-            json!({"position": "here"}),
-            "invalid type",
-        ),
-        (
-            "textDocument/hover",
-            json!({"textDocument": {"uri": "file:///other"}}),
-            "isn't open",
-        ),
-        (
-            "workspace/executeCommand",
-            command("runbook.exec"),
-            "no command",
-        ),
-        (
-            "workspace/executeCommand",
-            command("runbook.test"),
-            "save /my runbooks/own.etcdrb first",
-        ),
+        ("textDocument/hover", json!({"position": "here"}), "invalid type"),
+        ("textDocument/hover", json!({"textDocument": {"uri": "file:///other"}}), "isn't open"),
+        ("workspace/executeCommand", command("runbook.exec"), "no command"),
+        ("workspace/executeCommand", command("runbook.test"), "save /my runbooks/own.etcdrb first"),
     ] {
         let refusal = editor.request(method, params).unwrap_err();
         assert!(refusal.contains(reason), "{refusal}");

@@ -13,10 +13,7 @@ pub const URI: &str = "file:///my%20runbooks/own.etcdrb";
 const CURSOR: char = '‸';
 
 pub fn playbooks() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../playbooks")
-        .canonicalize()
-        .unwrap()
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../playbooks").canonicalize().unwrap()
 }
 
 struct Playbooks;
@@ -29,16 +26,9 @@ impl Loader for Playbooks {
     fn import(&self, path: &str, _: &str) -> Result<SourceText, LoaderError> {
         let read = |dir| {
             let name = format!("{}/{dir}{path}", playbooks().display()).replace("..", "");
-            Some(SourceText {
-                text: std::fs::read_to_string(&name).ok()?,
-                name,
-            })
+            Some(SourceText { text: std::fs::read_to_string(&name).ok()?, name })
         };
-        read("")
-            .or_else(|| read("lib/"))
-            .ok_or(LoaderError::NotFound {
-                looked_in: Vec::new(),
-            })
+        read("").or_else(|| read("lib/")).ok_or(LoaderError::NotFound { looked_in: Vec::new() })
     }
 }
 
@@ -56,9 +46,7 @@ impl Editor {
         let settings = Settings {
             loader: |_, _| Box::new(Playbooks),
             search: Vec::new(),
-            shipped: ["backup.etcdrb", "restore.etcdrb"]
-                .map(str::to_owned)
-                .into(),
+            shipped: ["backup.etcdrb", "restore.etcdrb"].map(str::to_owned).into(),
             program: PathBuf::new(),
             inventories: Vec::new(),
             groups: [("web".to_owned(), vec!["web1".to_owned(), "web2".to_owned()])].into(),
@@ -72,10 +60,7 @@ impl Editor {
         };
         editor.request("initialize", json!({})).unwrap();
         editor.send(Notification::new("initialized".to_owned(), json!({})));
-        editor.notify(
-            "didOpen",
-            json!({"textDocument": {"uri": URI, "text": editor.text}}),
-        );
+        editor.notify("didOpen", json!({"textDocument": {"uri": URI, "text": editor.text}}));
         editor
     }
 
@@ -125,8 +110,7 @@ impl Editor {
     }
 
     pub fn quick_fixes(&self) -> Value {
-        self.ask_with("codeAction", json!({"context": {"only": ["quickfix"]}}))
-            .unwrap()
+        self.ask_with("codeAction", json!({"context": {"only": ["quickfix"]}})).unwrap()
     }
 
     /// Makes the edits, and sends them to the server as changes.
@@ -138,10 +122,7 @@ impl Editor {
             changes.push(json!({"range": edit["range"], "text": new}));
         }
         self.cursor = 0;
-        self.notify(
-            "didChange",
-            json!({"textDocument": {"uri": URI}, "contentChanges": changes}),
-        );
+        self.notify("didChange", json!({"textDocument": {"uri": URI}, "contentChanges": changes}));
     }
 
     /// Panics if the range isn't in the text.
@@ -149,16 +130,9 @@ impl Editor {
         let offset = |position: &Value| {
             let number = |name: &str| position[name].as_u64().unwrap() as usize;
             let mut lines = self.text.split('\n');
-            let start: usize = lines
-                .by_ref()
-                .take(number("line"))
-                .map(|l| l.len() + 1)
-                .sum();
+            let start: usize = lines.by_ref().take(number("line")).map(|l| l.len() + 1).sum();
             let units: Vec<u16> = lines.next().unwrap().encode_utf16().collect();
-            start
-                + String::from_utf16(&units[..number("character")])
-                    .unwrap()
-                    .len()
+            start + String::from_utf16(&units[..number("character")]).unwrap().len()
         };
         offset(&range["start"])..offset(&range["end"])
     }
@@ -176,10 +150,7 @@ impl Editor {
             line += token[0];
             column = token[1] + if token[0] == 0 { column } else { 0 };
             let at = |character| json!({"line": line, "character": character});
-            (
-                self.text_in(&json!({"start": at(column), "end": at(column + token[2])})),
-                token[3],
-            )
+            (self.text_in(&json!({"start": at(column), "end": at(column + token[2])})), token[3])
         };
         data.chunks(5).map(decode).collect()
     }
@@ -224,8 +195,5 @@ pub fn list(value: &Value) -> &[Value] {
 
 /// One text from each item of a list.
 pub fn texts<'a>(items: &'a Value, pointer: &str) -> Vec<&'a str> {
-    list(items)
-        .iter()
-        .map(|item| item.pointer(pointer).unwrap().as_str().unwrap())
-        .collect()
+    list(items).iter().map(|item| item.pointer(pointer).unwrap().as_str().unwrap()).collect()
 }

@@ -24,9 +24,8 @@ fn step(lines: &str) -> String {
 
 fn shipped_runbooks() -> Vec<String> {
     let files = std::fs::read_dir(editor::playbooks()).unwrap();
-    let mut texts: Vec<String> = files
-        .filter_map(|file| std::fs::read_to_string(file.unwrap().path()).ok())
-        .collect();
+    let mut texts: Vec<String> =
+        files.filter_map(|file| std::fs::read_to_string(file.unwrap().path()).ok()).collect();
     assert!(texts.len() > 10);
     texts.sort();
     texts

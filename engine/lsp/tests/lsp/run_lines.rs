@@ -8,33 +8,17 @@ fn hover_describes_the_runbook_and_its_parameters() {
     for (line, expected) in [
         (r#"run "rest‸ore.etcdrb""#, "Rebuild every member"),
         (r#"run "rest‸ore.etcdrb" with"#, "param patience:"),
-        (
-            r#"run "restore.etcdrb" with bump = 1, pati‸ence = 1m"#,
-            "may take to restart",
-        ),
-        (
-            "let bump = 2\n  run \"restore.etcdrb\" with bu‸mp =",
-            "revisions to skip",
-        ),
-        (
-            "let bump = 2\n  run \"restore.etcdrb\" with bump = bu‸mp",
-            "let bump = 2",
-        ),
-        (
-            r#"run "replace.etcdrb" with wi‸th = "a""#,
-            "takes its place",
-        ),
+        (r#"run "restore.etcdrb" with bump = 1, pati‸ence = 1m"#, "may take to restart"),
+        ("let bump = 2\n  run \"restore.etcdrb\" with bu‸mp =", "revisions to skip"),
+        ("let bump = 2\n  run \"restore.etcdrb\" with bump = bu‸mp", "let bump = 2"),
+        (r#"run "replace.etcdrb" with wi‸th = "a""#, "takes its place"),
         (r#"run "restore.etcdrb" wi‸th bump = 1"#, "run PATH"),
     ] {
         let hover = Editor::open(&runbook(line)).ask("hover");
         let shown = hover["contents"]["value"].as_str().unwrap_or_default();
         assert!(shown.contains(expected), "{line}: {shown}");
     }
-    assert!(
-        Editor::open(&runbook(r#"run "no‸ne.etcdrb""#))
-            .ask("hover")
-            .is_null()
-    );
+    assert!(Editor::open(&runbook(r#"run "no‸ne.etcdrb""#)).ask("hover").is_null());
 }
 
 #[test]
@@ -42,10 +26,7 @@ fn definitions_are_in_the_other_runbook() {
     let restore = std::fs::read_to_string(playbooks().join("restore.etcdrb")).unwrap();
     for (line, name) in [
         (r#"run "rest‸ore.etcdrb""#, "restore"),
-        (
-            "run \"restore.etcdrb\" with bump = 1,\n    pati‸ence",
-            "patience",
-        ),
+        ("run \"restore.etcdrb\" with bump = 1,\n    pati‸ence", "patience"),
     ] {
         let found = Editor::open(&runbook(line)).ask("definition");
         assert!(found["uri"].as_str().unwrap().ends_with("/restore.etcdrb"));
@@ -62,25 +43,14 @@ fn offers_runbooks_parameters_and_values() {
         (r#"run "backup.etcdrb" on ‸"#, "web", "members"),
         (r#"run "backup.etcdrb" on web ‸"#, "with", "on"),
         (r#"run "restore.etcdrb" with ‸"#, "snapshot", "members"),
-        (
-            r#"run "restore.etcdrb" with without = ["a", "b"], ‸"#,
-            "bump",
-            "without",
-        ),
-        (
-            r#"run "restore.etcdrb" with without = ["a", ‸"#,
-            "members",
-            "bump",
-        ),
+        (r#"run "restore.etcdrb" with without = ["a", "b"], ‸"#, "bump", "without"),
+        (r#"run "restore.etcdrb" with without = ["a", ‸"#, "members", "bump"),
         (r#"run "restore.etcdrb" with again = ‸"#, "true", "bump"),
         (r#"run "preflight.etcdrb" with size = ‸"#, "xlarge", "true"),
     ] {
         let items = Editor::open(&runbook(line)).ask("completion");
         let words = texts(&items, "/label");
-        assert!(
-            words.contains(&fits) && !words.contains(&does_not),
-            "{line}: {words:?}"
-        );
+        assert!(words.contains(&fits) && !words.contains(&does_not), "{line}: {words:?}");
     }
 }
 
@@ -89,8 +59,5 @@ fn replaces_the_whole_path() {
     let mut editor = Editor::open(&runbook(r#"run "my-b‸ad.etcdrb" with to = "a.db""#));
     let items = editor.ask("completion");
     editor.apply(&json!([list(&items)[0]["textEdit"]]));
-    assert_eq!(
-        editor.text,
-        runbook(r#"run "backup.etcdrb" with to = "a.db""#)
-    );
+    assert_eq!(editor.text, runbook(r#"run "backup.etcdrb" with to = "a.db""#));
 }

@@ -115,17 +115,9 @@ impl Job {
             (!names.is_empty()).then(|| names.join(","))
         };
         let pairs = match self {
-            Self::Start {
-                only,
-                chown,
-                patience_s,
-                control_plane,
-            } => vec![
+            Self::Start { only, chown, patience_s, control_plane } => vec![
                 ("start_api_servers", list(&control_plane.api_servers)),
-                (
-                    "start_controller_managers",
-                    list(&control_plane.controller_managers),
-                ),
+                ("start_controller_managers", list(&control_plane.controller_managers)),
                 ("start_schedulers", list(&control_plane.schedulers)),
                 ("only", list(only)),
                 ("chown", chown.then(|| "true".to_owned())),
@@ -138,13 +130,7 @@ impl Job {
             | Self::MemberUpdate { members }
             | Self::ReadFailed { members } => vec![("member", list(members))],
             Self::ScaleUp { new } => vec![("new", list(new))],
-            Self::RecoverMajority {
-                survivor,
-                first,
-                data_copy,
-                wal_base,
-                without,
-            } => vec![
+            Self::RecoverMajority { survivor, first, data_copy, wal_base, without } => vec![
                 ("survivor", Some(survivor.to_string())),
                 ("first", first.as_ref().map(ToString::to_string)),
                 ("etcd_data_copy", data_copy.clone()),
@@ -172,10 +158,7 @@ impl Job {
             | Self::EnableTls
             | Self::ReadClaims => Vec::new(),
         };
-        pairs
-            .into_iter()
-            .filter_map(|(name, value)| Some(format!("{name}={}", value?)))
-            .collect()
+        pairs.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))).collect()
     }
 
     /// Whether it builds the whole cluster again, from one copy of the data.

@@ -17,11 +17,7 @@ pub enum Offer {
     /// A shipped runbook does the work, or clears the way for it.
     Job(Job),
     /// The same request with this value for `-e`.
-    Variable {
-        name: &'static str,
-        value: String,
-        effect: &'static str,
-    },
+    Variable { name: &'static str, value: String, effect: &'static str },
     /// The same request with this override.
     Override(String),
 }
@@ -31,10 +27,8 @@ impl fmt::Display for Offer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Job(job) => {
-                let arguments = job
-                    .arguments()
-                    .into_iter()
-                    .map(|pair| format!(" -e {}", quote(&pair)));
+                let arguments =
+                    job.arguments().into_iter().map(|pair| format!(" -e {}", quote(&pair)));
                 write!(f, "`{}{}`", job.runbook(), arguments.collect::<String>())
             }
             Self::Variable { name, value, .. } => write!(f, "`-e {name}={}`", quote(value)),
@@ -55,28 +49,17 @@ pub struct Suggestion {
 
 impl Suggestion {
     pub fn new(command: Command, effect: impl Into<String>) -> Self {
-        Self {
-            effect: Some(effect.into()),
-            ..command.into()
-        }
+        Self { effect: Some(effect.into()), ..command.into() }
     }
 
     pub fn shell(line: String, then: Option<Command>) -> Self {
-        Self {
-            shell: Some(line),
-            command: then,
-            effect: None,
-        }
+        Self { shell: Some(line), command: then, effect: None }
     }
 
     /// Its label as the recommended way. People paste `next` without reading it, and an override
     /// needs their decision.
     pub fn label(&self) -> &'static str {
-        if self.has_override() {
-            "choice"
-        } else {
-            "next"
-        }
+        if self.has_override() { "choice" } else { "next" }
     }
 
     pub fn has_override(&self) -> bool {
@@ -90,25 +73,15 @@ impl Suggestion {
     #[must_use]
     pub fn confirmed(self) -> Self {
         let confirm = |command: Command| {
-            if command.subcommand.may_ask() {
-                command.flag("--yes")
-            } else {
-                command
-            }
+            if command.subcommand.may_ask() { command.flag("--yes") } else { command }
         };
-        Self {
-            command: self.command.map(confirm),
-            ..self
-        }
+        Self { command: self.command.map(confirm), ..self }
     }
 }
 
 impl From<Command> for Suggestion {
     fn from(command: Command) -> Self {
-        Self {
-            command: Some(command),
-            ..Self::default()
-        }
+        Self { command: Some(command), ..Self::default() }
     }
 }
 
@@ -143,10 +116,7 @@ impl From<&Task> for String {
 
 impl<T: Into<String>> From<T> for Task {
     fn from(text: T) -> Self {
-        Self {
-            text: text.into(),
-            on_screen: None,
-        }
+        Self { text: text.into(), on_screen: None }
     }
 }
 
@@ -165,17 +135,11 @@ pub struct NextSteps {
 
 impl NextSteps {
     pub fn run(next: impl Into<Suggestion>) -> Self {
-        Self {
-            next: Some(next.into()),
-            ..Self::default()
-        }
+        Self { next: Some(next.into()), ..Self::default() }
     }
 
     pub fn task(task: impl Into<Task>) -> Self {
-        Self {
-            tasks: vec![task.into()],
-            ..Self::default()
-        }
+        Self { tasks: vec![task.into()], ..Self::default() }
     }
 
     #[must_use]

@@ -19,11 +19,7 @@ struct Outcome {
 
 impl Outcome {
     fn unknown(why: String, help: Option<&str>) -> Self {
-        Self {
-            value: None,
-            evidence: vec![Evidence::Sentence(why)],
-            help: help.map(str::to_owned),
-        }
+        Self { value: None, evidence: vec![Evidence::Sentence(why)], help: help.map(str::to_owned) }
     }
 
     fn from_verdict(verdict: &Verdict) -> Self {
@@ -46,11 +42,7 @@ impl Outcome {
             evidence.extend(part.evidence);
             help = help.or(part.help);
         }
-        Self {
-            value,
-            evidence,
-            help,
-        }
+        Self { value, evidence, help }
     }
 
     const fn truth(&self) -> Option<bool> {
@@ -70,10 +62,7 @@ impl Outcome {
     /// Says which guard the evidence is of.
     fn of_guard(self, text: &str) -> Self {
         let sentence = format!("{text}: {}", self.describe());
-        Self {
-            evidence: vec![Evidence::Sentence(sentence)],
-            ..self
-        }
+        Self { evidence: vec![Evidence::Sentence(sentence)], ..self }
     }
 }
 
@@ -103,23 +92,12 @@ pub(crate) fn judge_under_not(guard: &Guard, judge: &dyn Fn(&Guard) -> Verdict) 
 impl Term {
     /// Reads the values from `view`, and asks `judge` for the verdicts of built-in guards.
     pub fn verdict(&self, view: &View, judge: &dyn Fn(&Guard) -> Verdict) -> Verdict {
-        let outcome = Evaluator {
-            view,
-            judge,
-            is_negated: false,
-        }
-        .whole(self);
+        let outcome = Evaluator { view, judge, is_negated: false }.whole(self);
         let observed = outcome.describe();
         match outcome.truth() {
             Some(true) => Verdict::Holds { observed },
-            Some(false) => Verdict::Violated {
-                observed,
-                help: outcome.help,
-            },
-            None => Verdict::Unknown {
-                why: observed,
-                help: outcome.help,
-            },
+            Some(false) => Verdict::Violated { observed, help: outcome.help },
+            None => Verdict::Unknown { why: observed, help: outcome.help },
         }
     }
 
@@ -138,11 +116,7 @@ impl Term {
     }
 
     fn value_by(&self, view: &View, judge: &dyn Fn(&Guard) -> Verdict) -> Result<Scalar, NoValue> {
-        let evaluator = Evaluator {
-            view,
-            judge,
-            is_negated: false,
-        };
+        let evaluator = Evaluator { view, judge, is_negated: false };
         let outcome = evaluator.outcome(self);
         let why = outcome.describe();
         outcome.value.ok_or(NoValue::Unknown(why))
@@ -151,19 +125,14 @@ impl Term {
 
 impl Evaluator<'_> {
     const fn negated(&self) -> Self {
-        Self {
-            is_negated: !self.is_negated,
-            ..*self
-        }
+        Self { is_negated: !self.is_negated, ..*self }
     }
 
     /// A guard that is the whole condition isn't named again in its own verdict.
     fn whole(&self, term: &Term) -> Outcome {
         match term {
             Term::Not { of } => negate(self.negated().whole(of)),
-            Term::Named {
-                help, condition, ..
-            } => self.named(condition, help.as_deref()),
+            Term::Named { help, condition, .. } => self.named(condition, help.as_deref()),
             other => self.outcome(other),
         }
     }
@@ -188,22 +157,16 @@ impl Evaluator<'_> {
                 Outcome::from_verdict(&(self.judge)(guard)).of_guard(text)
             }
             Term::Decided { text, verdict } => Outcome::from_verdict(verdict).of_guard(text),
-            Term::Named {
-                text,
-                help,
-                condition,
-            } => self.named(condition, help.as_deref()).of_guard(text),
+            Term::Named { text, help, condition } => {
+                self.named(condition, help.as_deref()).of_guard(text)
+            }
             Term::NextHosts { by_host, next } => {
                 all(self.each(next.iter().filter_map(|host| by_host.get(host))))
             }
             Term::Not { of } => negate(self.negated().outcome(of)),
             Term::And { terms } => all(self.each(terms)),
             Term::Or { terms } => any(self.each(terms)),
-            Term::Binary {
-                operator,
-                left,
-                right,
-            } => self.binary(*operator, left, right),
+            Term::Binary { operator, left, right } => self.binary(*operator, left, right),
             Term::Count { terms } => self.count(terms),
             Term::Max { terms } => self.extreme(Ordering::Greater, terms),
             Term::Min { terms } => self.extreme(Ordering::Less, terms),
@@ -230,12 +193,7 @@ impl Evaluator<'_> {
     fn binary(&self, operator: Operator, left: &Term, right: &Term) -> Outcome {
         let sides = self.each([left, right]);
 
-        let excludes = operator
-            == if self.is_negated {
-                Operator::Eq
-            } else {
-                Operator::Ne
-            };
+        let excludes = operator == if self.is_negated { Operator::Eq } else { Operator::Ne };
         for (term, other) in [(left, &sides[1]), (right, &sides[0])] {
             if excludes
                 && let Term::Read { reading } = term
@@ -254,10 +212,7 @@ impl Evaluator<'_> {
 
     /// Each host counts if `where` would select it.
     fn count(&self, terms: &[Term]) -> Outcome {
-        let evaluator = Self {
-            is_negated: false,
-            ..*self
-        };
+        let evaluator = Self { is_negated: false, ..*self };
         let mut outcome = compute(evaluator.each(terms), |values| {
             let holding = values.iter().filter(|value| ***value == Scalar::Bool(true));
             Ok(Scalar::Int(holding.count().try_into().unwrap_or(i64::MAX)))
@@ -313,11 +268,7 @@ impl Evaluator<'_> {
         let (host, name) = reading.describe();
         Outcome {
             value: Some(value),
-            evidence: vec![Evidence::Value(NamedValue {
-                host: host.cloned(),
-                name,
-                value: shown,
-            })],
+            evidence: vec![Evidence::Value(NamedValue { host: host.cloned(), name, value: shown })],
             help: None,
         }
     }
@@ -325,11 +276,7 @@ impl Evaluator<'_> {
 
 fn negate(outcome: Outcome) -> Outcome {
     match outcome.truth() {
-        Some(value) => Outcome {
-            value: Some(Scalar::Bool(!value)),
-            help: None,
-            ..outcome
-        },
+        Some(value) => Outcome { value: Some(Scalar::Bool(!value)), help: None, ..outcome },
         None => outcome,
     }
 }

@@ -185,10 +185,7 @@ impl Term {
     /// Whether every view gives the same verdict.
     pub fn is_constant(&self) -> bool {
         let is_open = |part: &&Term| {
-            matches!(
-                part,
-                Self::Read { .. } | Self::BuiltIn { .. } | Self::Output { .. }
-            )
+            matches!(part, Self::Read { .. } | Self::BuiltIn { .. } | Self::Output { .. })
         };
         !self.parts().iter().any(is_open)
     }
@@ -196,11 +193,9 @@ impl Term {
     /// Why the term can never be `wanted`, if that is because the plan lacks a value.
     pub(crate) fn missing_value(&self, wanted: bool) -> Option<&str> {
         match self {
-            Self::Unknown { why }
-            | Self::Decided {
-                verdict: Verdict::Unknown { why, .. },
-                ..
-            } => Some(why),
+            Self::Unknown { why } | Self::Decided { verdict: Verdict::Unknown { why, .. }, .. } => {
+                Some(why)
+            }
             Self::Named { condition, .. } => condition.missing_value(wanted),
             Self::Not { of } => of.missing_value(!wanted),
             Self::NextHosts { by_host, next } => {
@@ -295,11 +290,7 @@ fn missing_among<'t>(
         each.flatten().next()
     } else {
         let first = each.next()?;
-        if each.all(|why| why.is_some()) {
-            first
-        } else {
-            None
-        }
+        if each.all(|why| why.is_some()) { first } else { None }
     }
 }
 
@@ -385,18 +376,14 @@ impl Guard {
 
     /// The shell commands that a check runs on the control node.
     pub fn local_programs(&self) -> Vec<&Program> {
-        let of_guards = self
-            .built_ins()
-            .into_iter()
-            .filter_map(|guard| match guard {
-                Guard::Succeeds { programs } => programs.get(&HostName::here()),
-                _ => None,
-            });
+        let of_guards = self.built_ins().into_iter().filter_map(|guard| match guard {
+            Guard::Succeeds { programs } => programs.get(&HostName::here()),
+            _ => None,
+        });
         let of_outputs = self.readings().filter_map(|reading| match reading {
-            Reading::OfHost {
-                host,
-                value: HostValue::Output(program),
-            } if host.is_here() => Some(program),
+            Reading::OfHost { host, value: HostValue::Output(program) } if host.is_here() => {
+                Some(program)
+            }
             _ => None,
         });
         of_guards.chain(of_outputs).collect()

@@ -100,9 +100,7 @@ impl Reading {
             | HostValue::RaftIndex
             | HostValue::Alarm => Guard::AnyServing { members },
             // If the member doesn't respond, the others say which roles it can't have.
-            HostValue::Role => Guard::AnyServing {
-                members: specs.keys().cloned().collect(),
-            },
+            HostValue::Role => Guard::AnyServing { members: specs.keys().cloned().collect() },
             HostValue::Quota | HostValue::Setting(_) => Guard::BelowQuota { members },
             HostValue::Os
             | HostValue::OsVersion
@@ -110,9 +108,9 @@ impl Reading {
             | HostValue::Kernel
             | HostValue::Cores
             | HostValue::Memory => Guard::Reachable { hosts: members },
-            HostValue::Output(program) => Guard::Succeeds {
-                programs: BTreeMap::from([(host.clone(), program.clone())]),
-            },
+            HostValue::Output(program) => {
+                Guard::Succeeds { programs: BTreeMap::from([(host.clone(), program.clone())]) }
+            }
         };
         needs(&reads_the_same, specs)
     }
@@ -127,23 +125,13 @@ impl Reading {
     }
 
     pub const fn is_output(&self) -> bool {
-        matches!(
-            self,
-            Self::OfHost {
-                value: HostValue::Output(_),
-                ..
-            }
-        )
+        matches!(self, Self::OfHost { value: HostValue::Output(_), .. })
     }
 
     /// If this is the role of an unreachable member, it may still have the given role. Returns that
     /// as a sentence, unless its host or the other members rule the role out.
     pub(super) fn why_role_is_possible(&self, wanted: &str, view: &View) -> Option<String> {
-        let Self::OfHost {
-            host,
-            value: HostValue::Role,
-        } = self
-        else {
+        let Self::OfHost { host, value: HostValue::Role } = self else {
             return None;
         };
         if role(host, view) != Ok(UNREACHABLE) {
@@ -154,10 +142,7 @@ impl Reading {
         let mut others = view.cluster.serving().map(|(_, status)| status.role());
         let is_down = matches!(
             view.cluster.members.get(host),
-            Some(MemberProbe::Silent {
-                cause: SilentCause::Down,
-                ..
-            })
+            Some(MemberProbe::Silent { cause: SilentCause::Down, .. })
         );
         let is_possible = match wanted {
             // These are roles of a running process. A stopped learner is still listed as one.
@@ -251,9 +236,7 @@ fn size(host: &HostName, bytes: i64) -> Result<Scalar, NoValue> {
 fn raft_index(host: &HostName, status: &MemberStatus) -> Result<Scalar, NoValue> {
     match i64::try_from(status.raft_applied_index) {
         Ok(index) if index > 0 => Ok(Scalar::Int(index)),
-        _ => Err(NoValue::Unknown(format!(
-            "the Raft index of `{host}` isn't known"
-        ))),
+        _ => Err(NoValue::Unknown(format!("the Raft index of `{host}` isn't known"))),
     }
 }
 
@@ -291,19 +274,16 @@ fn role(host: &HostName, view: &View) -> Result<&'static str, NoValue> {
 
 fn setting(flag: &str, host: &HostName, view: &View) -> Result<Scalar, NoValue> {
     let settings =
-        view.installation_on_host(host)
-            .and_then(|installation| match installation.process {
-                // Its files may have changed since it started.
-                Some(_) => installation.running_settings(),
-                None => installation.current_settings(),
-            });
+        view.installation_on_host(host).and_then(|installation| match installation.process {
+            // Its files may have changed since it started.
+            Some(_) => installation.running_settings(),
+            None => installation.current_settings(),
+        });
     let Some(settings) = settings else {
         let why = format!("the settings of the member on `{host}` can't be read");
         return Err(NoValue::Unknown(why));
     };
-    let value = settings
-        .get(flag)
-        .or_else(|| settings.get(&format!("experimental-{flag}")));
+    let value = settings.get(flag).or_else(|| settings.get(&format!("experimental-{flag}")));
     if !redaction::is_public(flag, value.unwrap_or_default()) {
         return Err(NoValue::Unusable {
             why: format!("the setting `{flag}` may contain a secret, which the plan would show"),
@@ -325,19 +305,14 @@ fn output(program: &Program, host: &HostName, view: &View) -> Result<Scalar, NoV
         ),
         ProgramEnd::Succeeded { output } => match output_text(output) {
             Some(text) => return Ok(Scalar::Text(text.to_owned())),
-            None => (
-                "printed something that isn't text".to_owned(),
-                "encode it, as with `| base64`",
-            ),
+            None => {
+                ("printed something that isn't text".to_owned(), "encode it, as with `| base64`")
+            }
         },
-        ProgramEnd::Failed { .. } => (
-            end.to_string(),
-            "if it may fail, add a default, as with `|| echo none`",
-        ),
-        ProgramEnd::TimedOut => (
-            end.to_string(),
-            "do slow work in a step, and only read here",
-        ),
+        ProgramEnd::Failed { .. } => {
+            (end.to_string(), "if it may fail, add a default, as with `|| echo none`")
+        }
+        ProgramEnd::TimedOut => (end.to_string(), "do slow work in a step, and only read here"),
     };
     let why = format!("on `{host}`, the shell command {problem}");
     Err(NoValue::Unusable { why, help })

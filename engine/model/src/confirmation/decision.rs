@@ -77,10 +77,7 @@ pub enum ListOrigin {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Membership {
     /// Yes. Only these of the found hosts belong to the cluster.
-    ListedByRunningCluster {
-        witness: HostName,
-        hosts: Vec<HostName>,
-    },
+    ListedByRunningCluster { witness: HostName, hosts: Vec<HostName> },
     /// Yes, with all found hosts.
     ListedBy(HostName),
     /// Yes, with all found hosts: only the given host's own list is left, and no host contradicts it.
@@ -123,17 +120,13 @@ impl Witnesses {
         if let Some((host, _)) = denying.max_by_key(|(_, list)| (list.has_leader, list.position)) {
             return Membership::NotListedBy(host.clone());
         }
-        if let Some((host, _)) = self
-            .saying(Testimony::Lists)
-            .max_by_key(|(_, list)| list.position)
+        if let Some((host, _)) = self.saying(Testimony::Lists).max_by_key(|(_, list)| list.position)
         {
             return Membership::ListedBy(host.clone());
         }
         // A running etcd that needs a password may well be production.
-        if let Some(hidden) = self
-            .found
-            .iter()
-            .find(|found| matches!(found.list, ListReading::Hidden))
+        if let Some(hidden) =
+            self.found.iter().find(|found| matches!(found.list, ListReading::Hidden))
         {
             return Membership::ListHiddenOn(hidden.host.clone());
         }
@@ -161,10 +154,7 @@ impl Witnesses {
             // Someone has restored a former peer as most tutorials show it.
             ListOrigin::Defaults { .. } if list.knew_given => Testimony::HalfRescued,
             // Someone has tried one of these two manual rescues on each of the two hosts.
-            ListOrigin::Defaults {
-                is_configured: true,
-            }
-            | ListOrigin::Forced
+            ListOrigin::Defaults { is_configured: true } | ListOrigin::Forced
                 if self.was_given_rescued_too(list) =>
             {
                 Testimony::HalfRescued
@@ -189,9 +179,8 @@ impl Witnesses {
         if !list.hosts.contains(&self.given.host) {
             return false;
         }
-        let is_address_taken = self
-            .lists()
-            .any(|(_, other)| other.is_running_cluster() && other.has_given_address);
+        let is_address_taken =
+            self.lists().any(|(_, other)| other.is_running_cluster() && other.has_given_address);
         list.has_given_address || !is_address_taken
     }
 
@@ -206,32 +195,24 @@ impl Witnesses {
             other.cluster_id == list.cluster_id && other.position > list.position
         };
         !list.has_leader
-            && self
-                .lists()
-                .any(|(_, other)| is_later(other) && self.lists_given(other))
+            && self.lists().any(|(_, other)| is_later(other) && self.lists_given(other))
     }
 
     fn has_given_cluster_id(&self, list: &MemberList) -> bool {
-        self.given
-            .list()
-            .is_some_and(|own| own.cluster_id == list.cluster_id)
+        self.given.list().is_some_and(|own| own.cluster_id == list.cluster_id)
     }
 
     fn was_given_rescued_too(&self, list: &MemberList) -> bool {
         let origin = self.given.list().map(|own| own.origin);
-        matches!(
-            origin,
-            Some(ListOrigin::Defaults { .. } | ListOrigin::Forced)
-        ) && self.has_given_cluster_id(list)
+        matches!(origin, Some(ListOrigin::Defaults { .. } | ListOrigin::Forced))
+            && self.has_given_cluster_id(list)
     }
 
     /// The found hosts in a running cluster's list. A host that is still listed, but was reused for
     /// another running cluster, is left out.
     fn hosts_in(&self, cluster: &MemberList) -> Vec<HostName> {
         let is_reused = |found: &Witness| {
-            found
-                .list()
-                .is_some_and(|own| own.is_running_cluster() && !self.lists_given(own))
+            found.list().is_some_and(|own| own.is_running_cluster() && !self.lists_given(own))
         };
         self.found
             .iter()
@@ -247,10 +228,7 @@ impl Witnesses {
     }
 
     fn saying(&self, wanted: Testimony) -> impl Iterator<Item = (&HostName, &MemberList)> {
-        let found = self
-            .found
-            .iter()
-            .filter(move |found| self.testimony(found) == wanted);
+        let found = self.found.iter().filter(move |found| self.testimony(found) == wanted);
         found.filter_map(|found| Some((&found.host, found.list()?)))
     }
 }

@@ -62,16 +62,10 @@ impl fmt::Display for OtherCluster {
         let has_files = format!("the files on {outsider} name {addresses}");
         match &self.denial {
             Denial::NotListedBy(host) => {
-                write!(
-                    f,
-                    "{has_files}, but the etcd on {host} doesn't list {outsider} as a member"
-                )
+                write!(f, "{has_files}, but the etcd on {host} doesn't list {outsider} as a member")
             }
             Denial::OtherAddress(address) => {
-                write!(
-                    f,
-                    "{has_files}, but {outsider} isn't the machine at {address}"
-                )
+                write!(f, "{has_files}, but {outsider} isn't the machine at {address}")
             }
             Denial::UnreadOn(host) => write!(
                 f,
@@ -95,11 +89,8 @@ pub fn confirm(
         entry: entry_in(view, members, given).cloned(),
         addresses: addresses(members),
     };
-    let other = |addresses, denial| OtherCluster {
-        outsider: given.host.clone(),
-        addresses,
-        denial,
-    };
+    let other =
+        |addresses, denial| OtherCluster { outsider: given.host.clone(), addresses, denial };
     match witnesses(view, given, found).decide() {
         Membership::ListedByRunningCluster { witness, hosts } => {
             Ok(by_list(members_on(view, &witness), hosts))
@@ -124,11 +115,8 @@ pub fn confirm(
 /// The reasons for the result of [`confirm`], for `-v`.
 pub fn explain(view: &View, given: &MemberSpec, found: &[HostName]) -> String {
     let all = witnesses(view, given, found);
-    let each: Vec<_> = all
-        .found
-        .iter()
-        .map(|found| format!("{} {}", found.host, all.testimony(found)))
-        .collect();
+    let each: Vec<_> =
+        all.found.iter().map(|found| format!("{} {}", found.host, all.testimony(found))).collect();
     format!("{} {} ({})", given.host, all.decide(), each.join("; "))
 }
 
@@ -138,17 +126,11 @@ pub fn is_cluster_of_one(view: &View, host: &HostName) -> bool {
 }
 
 fn witnesses(view: &View, given: &MemberSpec, found: &[HostName]) -> Witnesses {
-    let witness = |spec: &MemberSpec| Witness {
-        host: spec.host.clone(),
-        list: read_list(view, spec, given),
-    };
+    let witness =
+        |spec: &MemberSpec| Witness { host: spec.host.clone(), list: read_list(view, spec, given) };
     Witnesses {
         given: witness(given),
-        found: found
-            .iter()
-            .filter_map(|host| view.specs.get(host))
-            .map(witness)
-            .collect(),
+        found: found.iter().filter_map(|host| view.specs.get(host)).map(witness).collect(),
     }
 }
 
@@ -158,14 +140,9 @@ fn read_list(view: &View, spec: &MemberSpec, given: &MemberSpec) -> ListReading 
     if members.is_empty() {
         return why_no_list(view, host);
     }
-    let wal = view
-        .stored_data(host)
-        .and_then(|stored| stored.log.as_ref());
+    let wal = view.stored_data(host).and_then(|stored| stored.log.as_ref());
     let reported_id = view.cluster.status(host).map(|status| status.cluster_id);
-    let listed = view
-        .specs
-        .values()
-        .filter(|known| entry_in(view, members, known).is_some());
+    let listed = view.specs.values().filter(|known| entry_in(view, members, known).is_some());
     let former_lists = lists_on(view, spec);
     ListReading::Read(MemberList {
         hosts: listed.map(|known| known.host.clone()).collect(),
@@ -175,16 +152,12 @@ fn read_list(view: &View, spec: &MemberSpec, given: &MemberSpec) -> ListReading 
         cluster_id: reported_id.or(wal.map(|wal| wal.cluster_id)),
         position: wal.map(|wal| (wal.last_term, wal.last_index)),
         origin: origin(view, spec, members),
-        knew_given: former_lists
-            .iter()
-            .any(|(_, list)| entry_in(view, list, given).is_some()),
+        knew_given: former_lists.iter().any(|(_, list)| entry_in(view, list, given).is_some()),
     })
 }
 
 fn why_no_list(view: &View, host: &HostName) -> ListReading {
-    let is_wiped = view
-        .data_dir(host)
-        .is_some_and(|dir| !dir.has_member && !dir.is_unreadable);
+    let is_wiped = view.data_dir(host).is_some_and(|dir| !dir.has_member && !dir.is_unreadable);
     match view.stored.get(host) {
         _ if view.is_led(host) => ListReading::Hidden,
         Some(Err(_)) if view.member_process(host).is_some() => ListReading::Hidden,
@@ -196,16 +169,10 @@ fn why_no_list(view: &View, host: &HostName) -> ListReading {
 
 fn origin(view: &View, spec: &MemberSpec, members: &[Member]) -> ListOrigin {
     if members.iter().all(Member::has_default_peer_url) {
-        ListOrigin::Defaults {
-            is_configured: spec.peer_address() != "localhost",
-        }
+        ListOrigin::Defaults { is_configured: spec.peer_address() != "localhost" }
     } else if view.forces_new_cluster(spec) {
         ListOrigin::Forced
-    } else if members.len() == 1
-        && view
-            .held_data(&spec.host)
-            .is_some_and(|data| data.is_blank())
-    {
+    } else if members.len() == 1 && view.held_data(&spec.host).is_some_and(|data| data.is_blank()) {
         ListOrigin::EmptySingle
     } else {
         ListOrigin::Ordinary
@@ -214,13 +181,8 @@ fn origin(view: &View, spec: &MemberSpec, members: &[Member]) -> ListOrigin {
 
 /// The list that the host's member reports, or else the one on its disk.
 fn members_on<'a>(view: &'a View, host: &HostName) -> &'a [Member] {
-    let reported = view
-        .cluster
-        .status(host)
-        .and_then(|status| status.members.as_deref());
-    reported
-        .or(view.stored_data(host).map(StoredData::named_members))
-        .unwrap_or_default()
+    let reported = view.cluster.status(host).and_then(|status| status.members.as_deref());
+    reported.or(view.stored_data(host).map(StoredData::named_members)).unwrap_or_default()
 }
 
 /// The entry that a host takes for its own, by its address or only by its name.
@@ -229,9 +191,7 @@ fn entry_in<'m>(view: &View, list: &'m [Member], spec: &MemberSpec) -> Option<&'
     let is_named = |member: &&Member| {
         member.name == spec.name || host_of(member, view).is_some_and(|own| own.host == spec.host)
     };
-    entries()
-        .find(|member| view.is_on_host(member, spec))
-        .or_else(|| entries().find(is_named))
+    entries().find(|member| view.is_on_host(member, spec)).or_else(|| entries().find(is_named))
 }
 
 fn addresses(members: &[Member]) -> Vec<String> {

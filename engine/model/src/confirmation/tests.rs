@@ -21,45 +21,27 @@ fn list(names: &str) -> MemberList {
 }
 
 fn on_disk(names: &str, last_entry: u64) -> ListReading {
-    Read(MemberList {
-        position: Some((1, last_entry)),
-        ..list(names)
-    })
+    Read(MemberList { position: Some((1, last_entry)), ..list(names) })
 }
 
 fn running(names: &str) -> ListReading {
-    Read(MemberList {
-        has_leader: true,
-        ..list(names)
-    })
+    Read(MemberList { has_leader: true, ..list(names) })
 }
 
 fn running_alone(name: &str, origin: ListOrigin) -> ListReading {
-    Read(MemberList {
-        has_leader: true,
-        origin,
-        ..list(name)
-    })
+    Read(MemberList { has_leader: true, origin, ..list(name) })
 }
 
 fn witnesses([a, b, c]: [ListReading; 3]) -> Witnesses {
-    let witness = |name, list| Witness {
-        host: HostName::new(name),
-        list,
-    };
-    Witnesses {
-        given: witness("a", a),
-        found: vec![witness("b", b), witness("c", c)],
-    }
+    let witness = |name, list| Witness { host: HostName::new(name), list };
+    Witnesses { given: witness("a", a), found: vec![witness("b", b), witness("c", c)] }
 }
 
 #[test]
 fn which_hosts_are_one_cluster() {
     let b = || HostName::new("b");
-    let in_cluster_with = |names| Membership::ListedByRunningCluster {
-        witness: b(),
-        hosts: hosts(names),
-    };
+    let in_cluster_with =
+        |names| Membership::ListedByRunningCluster { witness: b(), hosts: hosts(names) };
     let own = || on_disk("a b c", 5);
     #[rustfmt::skip]
     let cases = [
@@ -80,25 +62,9 @@ fn which_hosts_are_one_cluster() {
 #[test]
 fn which_lists_without_the_given_host_count_against_it() {
     let own = || on_disk("a b c", 5);
-    let restored = |name| {
-        running_alone(
-            name,
-            Defaults {
-                is_configured: true,
-            },
-        )
-    };
-    let default_etcd = running_alone(
-        "b",
-        Defaults {
-            is_configured: false,
-        },
-    );
-    let forced_and_down = Read(MemberList {
-        origin: Forced,
-        position: Some((2, 9)),
-        ..list("b")
-    });
+    let restored = |name| running_alone(name, Defaults { is_configured: true });
+    let default_etcd = running_alone("b", Defaults { is_configured: false });
+    let forced_and_down = Read(MemberList { origin: Forced, position: Some((2, 9)), ..list("b") });
     #[rustfmt::skip]
     let cases = [
         ("both were restored without flags",    restored("a"), restored("b"),                   Testimony::HalfRescued),

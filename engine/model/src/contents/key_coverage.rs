@@ -74,10 +74,7 @@ pub struct SecretSettings {
 
 impl SecretSettings {
     pub const fn included(self) -> SecretKinds {
-        SecretKinds {
-            cluster: self.cluster.is_on(),
-            kubernetes_keys: self.kubernetes_keys.is_on(),
-        }
+        SecretKinds { cluster: self.cluster.is_on(), kubernetes_keys: self.kubernetes_keys.is_on() }
     }
 
     pub fn required(self) -> SecretKinds {
@@ -175,15 +172,10 @@ impl KeyPlaces {
     /// A text that can't be understood may have a key.
     pub fn from_config(text: &str) -> Self {
         let Some(providers) = runbook_etcd::encryption_providers(text) else {
-            return Self {
-                in_file: true,
-                in_kms: false,
-            };
+            return Self { in_file: true, in_kms: false };
         };
         Self {
-            in_file: providers
-                .iter()
-                .any(|name| name != "kms" && name != "identity"),
+            in_file: providers.iter().any(|name| name != "kms" && name != "identity"),
             in_kms: providers.iter().any(|name| name == "kms"),
         }
     }
@@ -310,10 +302,7 @@ mod tests {
             (Declined, Hidden, true),
             (IfPresent, Declined, true),
         ] {
-            let settings = SecretSettings {
-                cluster,
-                kubernetes_keys,
-            };
+            let settings = SecretSettings { cluster, kubernetes_keys };
             let mut coverage = KeyCoverage::default();
             let omission = settings.secrets_key().omission(BackupMaker::Run);
             coverage.add_needs(KeyPlaces::from_config("["), omission);

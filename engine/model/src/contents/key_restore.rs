@@ -36,20 +36,11 @@ pub struct KeyQuery {
 impl KeyQuery {
     /// The current value of one key.
     pub const fn exact(key: KeyName) -> Self {
-        Self {
-            prefix: key,
-            is_exact: true,
-            snapshot: None,
-            revision: None,
-        }
+        Self { prefix: key, is_exact: true, snapshot: None, revision: None }
     }
 
     pub fn includes(&self, key: &KeyName) -> bool {
-        if self.is_exact {
-            *key == self.prefix
-        } else {
-            key.0.starts_with(&self.prefix.0)
-        }
+        if self.is_exact { *key == self.prefix } else { key.0.starts_with(&self.prefix.0) }
     }
 
     /// Whether only the current keys are wanted, with nothing to compare them to.
@@ -219,10 +210,7 @@ pub fn check_room(view: &View, size: u64) -> Result<(), NoRoom> {
                 help: "run `recover-nospace.etcdrb` first, but take a backup before: it compacts the history",
             });
         }
-        let (file, used) = (
-            status.db_size.unsigned_abs(),
-            status.db_size_in_use.unsigned_abs(),
-        );
+        let (file, used) = (status.db_size.unsigned_abs(), status.db_size_in_use.unsigned_abs());
         let quota = view.quota(host).unwrap_or(DEFAULT_QUOTA);
         if (file + size.min(MAX_REQUEST)).max(used + 2 * size) >= quota {
             return Err(NoRoom {
@@ -264,9 +252,7 @@ impl KeyRestore {
 
     /// Whether an undo has anything to take back.
     pub fn can_be_undone(&self) -> bool {
-        self.keys
-            .iter()
-            .any(|key| key.write != KeyWrite::DeleteLeased)
+        self.keys.iter().any(|key| key.write != KeyWrite::DeleteLeased)
     }
 }
 

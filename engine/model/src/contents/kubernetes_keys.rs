@@ -19,24 +19,15 @@ const KUBEADM_DIR: &str = "/etc/kubernetes/pki";
 const GUIDE: &str = "docs/guides/new-nodes.md";
 
 /// The API server's flags, each with the name that kubeadm gives the file.
-const CA_FLAGS: [(&str, &str); 2] = [
-    ("client-ca-file", "ca.crt"),
-    ("requestheader-client-ca-file", "front-proxy-ca.crt"),
-];
-const SERVICE_ACCOUNT_FLAGS: [(&str, &str); 2] = [
-    ("service-account-signing-key-file", "sa.key"),
-    ("service-account-key-file", "sa.pub"),
-];
+const CA_FLAGS: [(&str, &str); 2] =
+    [("client-ca-file", "ca.crt"), ("requestheader-client-ca-file", "front-proxy-ca.crt")];
+const SERVICE_ACCOUNT_FLAGS: [(&str, &str); 2] =
+    [("service-account-signing-key-file", "sa.key"), ("service-account-key-file", "sa.pub")];
 
 pub const SNI_FLAG: &str = "tls-sni-cert-key";
 /// The flags for other keys that all API servers share. kubeadm sets none of them by itself.
-const OPTIONAL_FLAGS: [&str; 5] = [
-    ENCRYPTION_FLAG,
-    SNI_FLAG,
-    "token-auth-file",
-    "oidc-ca-file",
-    "kubelet-certificate-authority",
-];
+const OPTIONAL_FLAGS: [&str; 5] =
+    [ENCRYPTION_FLAG, SNI_FLAG, "token-auth-file", "oidc-ca-file", "kubelet-certificate-authority"];
 /// The API server uses every file of these flags, and only the last one of any other.
 const REPEATED_FLAGS: [&str; 2] = ["service-account-key-file", SNI_FLAG];
 
@@ -63,9 +54,7 @@ impl EtcdServers {
         let flags = usual.map(|(flag, _)| flag).chain(OPTIONAL_FLAGS);
         let earlier = self.earlier_files.iter();
         let earlier = earlier.filter(|(flag, _)| REPEATED_FLAGS.contains(&flag.as_str()));
-        flags
-            .filter_map(|flag| self.files.get(flag))
-            .chain(earlier.map(|(_, path)| path))
+        flags.filter_map(|flag| self.files.get(flag)).chain(earlier.map(|(_, path)| path))
     }
 }
 
@@ -78,16 +67,8 @@ fn locate(etcd_ca: Option<&str>, server: Option<&EtcdServers>) -> KeyFiles {
         None => None,
     };
 
-    let mut paths: Vec<_> = SERVICE_ACCOUNT_FLAGS
-        .into_iter()
-        .filter_map(path_of)
-        .collect();
-    paths.extend(
-        server
-            .into_iter()
-            .flat_map(EtcdServers::named_keys)
-            .cloned(),
-    );
+    let mut paths: Vec<_> = SERVICE_ACCOUNT_FLAGS.into_iter().filter_map(path_of).collect();
+    paths.extend(server.into_iter().flat_map(EtcdServers::named_keys).cloned());
     let cas = CA_FLAGS.into_iter().filter_map(path_of);
     for ca in cas.chain(etcd_ca.map(str::to_owned)) {
         paths.extend(key_file_beside(&ca));
@@ -123,19 +104,14 @@ pub fn where_keys_belong<'a>(
     names: impl IntoIterator<Item = &'a String>,
 ) -> Option<String> {
     let paths = names.into_iter().filter_map(|name| path_on_host(name));
-    let mut places: Vec<_> = paths
-        .filter_map(|path| Some(path.rsplit_once('/')?.0))
-        .collect();
+    let mut places: Vec<_> = paths.filter_map(|path| Some(path.rsplit_once('/')?.0)).collect();
     places.sort_unstable();
     places.dedup_by(|inner, outer| std::path::Path::new(inner).starts_with(outer));
     if places.is_empty() {
         return None;
     }
 
-    let copies: Vec<_> = places
-        .iter()
-        .map(|place| format!("{dir}{place} to {place}"))
-        .collect();
+    let copies: Vec<_> = places.iter().map(|place| format!("{dir}{place} to {place}")).collect();
     Some(format!(
         "if a control plane node has lost Kubernetes' keys, copy {} there, and issue its other certificates again; {GUIDE} has the commands",
         copies.join(" and ")
@@ -154,10 +130,7 @@ pub fn how_to_put_keys_back() -> String {
 /// What to do if no host has etcd's data, and a backup can bring back kubeadm's nodes. Binaries or
 /// `kubeadm init` would give them an etcd that Kubernetes doesn't use, or other keys.
 pub fn how_to_set_up_nodes(view: &View) -> Option<String> {
-    let mut sources = view
-        .snapshots
-        .values()
-        .filter_map(|found| found.source.as_ref());
+    let mut sources = view.snapshots.values().filter_map(|found| found.source.as_ref());
     let has_keys = view.backups.iter().any(|backup| backup.has_node_keys)
         || sources.any(|source| source.has_node_keys);
     (has_keys && !shows_any_data(view)).then(|| {
@@ -171,10 +144,7 @@ pub fn how_to_set_up_nodes(view: &View) -> Option<String> {
 impl SnapshotFacts {
     /// The paths on the hosts of the keys that its backup has, each with its SHA-256.
     pub fn kubernetes_keys(&self) -> impl Iterator<Item = (&str, &String)> {
-        let saved = self
-            .source
-            .iter()
-            .filter_map(|source| source.secrets.as_ref());
+        let saved = self.source.iter().filter_map(|source| source.secrets.as_ref());
         let files = saved.flatten().flat_map(|saved| &saved.files);
         files.filter_map(|(name, sha256)| Some((path_on_host(name)?, sha256)))
     }
@@ -198,27 +168,17 @@ mod tests {
             ("tls-private-key-file", "/ssl/apiserver.key"),
         ];
         let flags = flags.map(|(flag, path)| (flag.to_owned(), path.to_owned()));
-        let earlier = [
-            ("service-account-key-file", "/ssl/old.pub"),
-            ("client-ca-file", "/ssl/unused.pem"),
-        ];
+        let earlier =
+            [("service-account-key-file", "/ssl/old.pub"), ("client-ca-file", "/ssl/unused.pem")];
         let server = EtcdServers {
             source: String::new(),
             endpoints: Ok(Vec::new()),
             files: flags.into(),
-            earlier_files: earlier
-                .map(|(flag, path)| (flag.to_owned(), path.to_owned()))
-                .into(),
+            earlier_files: earlier.map(|(flag, path)| (flag.to_owned(), path.to_owned())).into(),
         };
         assert_eq!(
             paths(&locate(None, Some(&server))),
-            [
-                "/enc/keys.yaml",
-                "/ssl/ca-key.pem",
-                "/ssl/ca.pem",
-                "/ssl/old.pub",
-                "/ssl/tokens.key"
-            ]
+            ["/enc/keys.yaml", "/ssl/ca-key.pem", "/ssl/ca.pem", "/ssl/old.pub", "/ssl/tokens.key"]
         );
     }
 

@@ -69,11 +69,7 @@ impl LeaseEvidence {
         };
         is_same_history.then(|| Self {
             serving: holder.host().filter(|_| holder.is_working).cloned(),
-            ..Self::between(
-                saved,
-                now,
-                holder.is_working || holder.pending_writes.is_empty(),
-            )
+            ..Self::between(saved, now, holder.is_working || holder.pending_writes.is_empty())
         })
     }
 
@@ -98,22 +94,16 @@ impl LeaseEvidence {
     /// A key that the restore would give to a lease that has released it or lost it to another one
     /// since the plan. A key that has merely expired will expire again.
     pub fn outdated_key(&self, saved: &Leases, now: &Leases) -> Option<KeyName> {
-        let holders = now
-            .iter()
-            .flat_map(|(id, lease)| lease.keys.iter().map(move |key| (key, id)));
+        let holders =
+            now.iter().flat_map(|(id, lease)| lease.keys.iter().map(move |key| (key, id)));
         let holders: BTreeMap<_, _> = holders.collect();
         let kept = saved.iter().filter(|(id, _)| self.alive.contains(id));
         let keys = kept.flat_map(|(id, lease)| lease.keys.iter().map(move |key| (key, id)));
         keys.filter(|(key, id)| {
-            holders
-                .get(key)
-                .map_or(now.contains_key(id), |holder| holder != id)
+            holders.get(key).map_or(now.contains_key(id), |holder| holder != id)
         })
         // An API server moves its address to a new lease every few seconds, and the run stops it.
-        .filter(|(key, _)| {
-            !key.split(|byte| *byte == b'/')
-                .any(|part| part == b"masterleases")
-        })
+        .filter(|(key, _)| !key.split(|byte| *byte == b'/').any(|part| part == b"masterleases"))
         .map(|(key, _)| KeyName(key.clone()))
         .find(|key| !self.released.contains(key))
     }
@@ -160,23 +150,11 @@ impl LeaseRemoval {
 impl Action {
     /// For an upload: its source, and what it leaves out.
     pub fn lease_removal(&self) -> Option<(&str, LeaseRemoval)> {
-        let Self::Upload {
-            source,
-            without_leases_s,
-            lease_evidence,
-            ..
-        } = self
-        else {
+        let Self::Upload { source, without_leases_s, lease_evidence, .. } = self else {
             return None;
         };
         let evidence = lease_evidence.as_deref().cloned().unwrap_or_default();
-        Some((
-            source,
-            LeaseRemoval {
-                limit_s: *without_leases_s,
-                evidence,
-            },
-        ))
+        Some((source, LeaseRemoval { limit_s: *without_leases_s, evidence }))
     }
 }
 
@@ -190,9 +168,7 @@ impl View {
         }
         let is_sound = |copy: &DataCopy<'_>| {
             let has_log = copy.log.is_some()
-                && copy
-                    .host()
-                    .is_some_and(|host| self.log_damage(host).is_none());
+                && copy.host().is_some_and(|host| self.log_damage(host).is_none());
             matches!(copy.id, Some(CopyId::Member(_) | CopyId::Disk(_)))
                 && has_log
                 && !copy.is_blank()
@@ -205,11 +181,7 @@ impl View {
             };
             sound.iter().filter(is_covered).count() > quorum.voters / 2
         };
-        sound
-            .iter()
-            .filter(has_majority)
-            .max_by_key(|copy| copy.database.applied_index)
-            .cloned()
+        sound.iter().filter(has_majority).max_by_key(|copy| copy.database.applied_index).cloned()
     }
 }
 
@@ -230,10 +202,7 @@ impl LeaseCount {
     pub fn add_key(&mut self, key: &[u8]) {
         let slashes = (1..key.len()).filter(|at| key[*at] == b'/');
         let end = slashes.take(2).last().map_or(0, |at| at + 1);
-        *self
-            .keys
-            .entry(key[..end].escape_ascii().to_string())
-            .or_default() += 1;
+        *self.keys.entry(key[..end].escape_ascii().to_string()).or_default() += 1;
     }
 }
 
@@ -243,13 +212,7 @@ mod tests {
 
     fn leases(all: &[(i64, u64, &str)]) -> Leases {
         let lease = |&(id, seconds, keys): &(i64, u64, &str)| {
-            (
-                id,
-                StoredLease {
-                    seconds,
-                    keys: keys.split_whitespace().map(Vec::from).collect(),
-                },
-            )
+            (id, StoredLease { seconds, keys: keys.split_whitespace().map(Vec::from).collect() })
         };
         all.iter().map(lease).collect()
     }
@@ -265,17 +228,10 @@ mod tests {
         ]);
         let now = leases(&[(1, 30, "a/"), (2, 30, "b/ leader/"), (5, 900, "")]);
         let kept = |evidence| {
-            let [_, kept] = LeaseRemoval {
-                limit_s: Some(30),
-                evidence,
-            }
-            .count(&saved);
+            let [_, kept] = LeaseRemoval { limit_s: Some(30), evidence }.count(&saved);
             kept.keys.into_keys().collect::<String>()
         };
-        assert_eq!(
-            kept(LeaseEvidence::between(&saved, &now, true)),
-            "a/b/long/"
-        );
+        assert_eq!(kept(LeaseEvidence::between(&saved, &now, true)), "a/b/long/");
         assert_eq!(kept(LeaseEvidence::between(&saved, &now, false)), "long/");
         assert_eq!(kept(LeaseEvidence::default()), "long/old/");
     }

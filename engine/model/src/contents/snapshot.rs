@@ -93,9 +93,7 @@ impl SnapshotFacts {
     /// Whether this is the SHA-256 of the file, or of the one that it was cut from.
     pub fn has_sha256(&self, expected: &str) -> bool {
         let original = self.cut.iter().map(|cut| &cut.original_sha256);
-        original
-            .chain([&self.sha256])
-            .any(|found| found.eq_ignore_ascii_case(expected))
+        original.chain([&self.sha256]).any(|found| found.eq_ignore_ascii_case(expected))
     }
 
     /// What its manifest and its values show about the keys that it should come with.
@@ -158,11 +156,7 @@ pub struct KnownBackup {
 impl KnownBackup {
     /// A file whose content is yet to be read.
     pub fn at_path(path: &str) -> Self {
-        Self {
-            id: path.to_owned(),
-            path: path.to_owned(),
-            ..Self::default()
-        }
+        Self { id: path.to_owned(), path: path.to_owned(), ..Self::default() }
     }
 }
 

@@ -46,11 +46,7 @@ impl SnapshotName {
             Location::Host(file) => exists(&format!("{}:", file.host)),
             Location::Store(_) | Location::Pending | Location::Bucket | Location::Local => false,
         };
-        if is_local {
-            format!("./{text}").into()
-        } else {
-            name
-        }
+        if is_local { format!("./{text}").into() } else { name }
     }
 
     pub const fn location(&self) -> &Location {
@@ -58,11 +54,7 @@ impl SnapshotName {
     }
 
     pub const fn on_host(&self) -> Option<&HostPath> {
-        if let Location::Host(file) = &self.location {
-            Some(file)
-        } else {
-            None
-        }
+        if let Location::Host(file) = &self.location { Some(file) } else { None }
     }
 
     pub fn as_str(&self) -> &str {
@@ -75,10 +67,7 @@ impl SnapshotName {
     }
 
     pub fn earlier(&self) -> Option<EarlierRevision<'_>> {
-        Some(EarlierRevision {
-            snapshot: self.original(),
-            revision: self.revision?,
-        })
+        Some(EarlierRevision { snapshot: self.original(), revision: self.revision? })
     }
 }
 
@@ -88,12 +77,7 @@ impl From<String> for SnapshotName {
         let cut =
             cut.and_then(|(original, revision)| Some((original, Some(revision.parse().ok()?))));
         let (original, revision) = cut.unwrap_or((&text, None));
-        Self {
-            end: original.len(),
-            revision,
-            location: locate(original, revision.is_none()),
-            text,
-        }
+        Self { end: original.len(), revision, location: locate(original, revision.is_none()), text }
     }
 }
 
@@ -119,9 +103,7 @@ fn in_store(text: &str) -> Option<Location> {
         _ => {
             let Ok(time) = text.parse() else {
                 // Scripts name their files `$(date -Iseconds).db`.
-                let is_only_time = text
-                    .chars()
-                    .all(|c| c.is_ascii_digit() || "T:.+-Z".contains(c));
+                let is_only_time = text.chars().all(|c| c.is_ascii_digit() || "T:.+-Z".contains(c));
                 return is_only_time.then_some(Location::InvalidTime);
             };
             Wanted::Until(time)
@@ -195,10 +177,8 @@ impl HostPath {
     fn parse(text: &str) -> Option<Self> {
         let (start, path) = text.split_at(text.find('/')?);
         let host = start.strip_suffix(':')?;
-        (!host.is_empty() && !path.starts_with("//")).then(|| Self {
-            host: host.to_owned(),
-            path: path.to_owned(),
-        })
+        (!host.is_empty() && !path.starts_with("//"))
+            .then(|| Self { host: host.to_owned(), path: path.to_owned() })
     }
 }
 
@@ -230,10 +210,7 @@ mod tests {
             ("s3://bucket/run=1", "Pending"),
         ] {
             let name: SnapshotName = serde_json::from_value(text.into()).unwrap();
-            assert!(
-                format!("{:?}", name.location()).starts_with(location),
-                "{text}"
-            );
+            assert!(format!("{:?}", name.location()).starts_with(location), "{text}");
             assert_eq!(serde_json::to_value(name).unwrap(), text);
         }
     }
@@ -241,10 +218,7 @@ mod tests {
     #[test]
     fn a_file_wins_over_a_time_but_not_over_a_word() {
         let typed = |text| SnapshotName::from_typed(text, |_| true);
-        assert_eq!(
-            typed("2026-12-17T10:00:00+00:00").location(),
-            &Location::Local
-        );
+        assert_eq!(typed("2026-12-17T10:00:00+00:00").location(), &Location::Local);
         assert_eq!(typed("latest").location(), &Location::Store(Wanted::Latest));
     }
 }

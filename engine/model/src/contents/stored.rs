@@ -121,10 +121,7 @@ impl StoredDatabase {
         Self {
             revision: 1,
             last_writes: Some(Vec::new()),
-            users: Some(StoredUsers {
-                revision: Some(0),
-                ..StoredUsers::default()
-            }),
+            users: Some(StoredUsers { revision: Some(0), ..StoredUsers::default() }),
             ..Self::default()
         }
     }
@@ -266,10 +263,7 @@ impl StoredLog {
     /// The last write that the database has applied, if this log continues that database.
     pub(crate) fn last_applied(&self, database: &StoredDatabase) -> Option<LoggedWrite> {
         let applied = self.writes.len() - self.writes_after(database.applied_index).len();
-        self.writes[..applied]
-            .last()
-            .copied()
-            .filter(|_| self.continues(database))
+        self.writes[..applied].last().copied().filter(|_| self.continues(database))
     }
 
     /// Whether the log has the database's last put where the database ends, and nowhere else.
@@ -337,11 +331,7 @@ impl StoredLog {
     /// Whether the database's last put first occurs after the database's index. That index is then
     /// one of another log, as in a snapshot that an earlier recovery has saved.
     fn repeats(&self, database: &StoredDatabase) -> bool {
-        let last = database
-            .writes()
-            .iter()
-            .rev()
-            .find_map(|write| write.digest);
+        let last = database.writes().iter().rev().find_map(|write| write.digest);
         let first = self.puts.iter().find(|(_, digest)| Some(*digest) == last);
         first.is_some_and(|(index, _)| *index > database.applied_index)
     }

@@ -65,10 +65,7 @@ fn compare_as_read(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
         }
     }
     if !kept.holes().is_empty() && !given_up.is_blank() {
-        return Comparison::Lacks(format!(
-            "any writes on the damaged pages of {}",
-            kept.source
-        ));
+        return Comparison::Lacks(format!("any writes on the damaged pages of {}", kept.source));
     }
     result
 }
@@ -123,24 +120,16 @@ pub(super) fn unexplained_keys(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> 
     let Some(Ok(keys)) = kept.evidence_of(given_up) else {
         return 0;
     };
-    let is_in_log = kept
-        .log
-        .is_some_and(|log| log.leads_through(&given_up.database));
+    let is_in_log = kept.log.is_some_and(|log| log.leads_through(&given_up.database));
     let is_proven = is_in_log || has_cheap_proof(kept, given_up);
-    if is_proven || compare(kept, given_up) != Comparison::Contains {
-        0
-    } else {
-        keys.absent
-    }
+    if is_proven || compare(kept, given_up) != Comparison::Contains { 0 } else { keys.absent }
 }
 
 /// Whether the kept log has the last request that `given_up` has applied. None if the logs don't
 /// show that.
 fn has_last_request(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Option<bool> {
     let last = given_up.log?.last_applied(&given_up.database)?;
-    let log = kept
-        .log
-        .filter(|log| kept.is_working || log.continues(&kept.database))?;
+    let log = kept.log.filter(|log| kept.is_working || log.continues(&kept.database))?;
     log.has(last).filter(|_| kept.is_related(given_up))
 }
 
@@ -169,10 +158,7 @@ fn compare_keys(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
             kept.source
         ));
     }
-    let is_in_log = || {
-        kept.log
-            .is_some_and(|log| log.leads_through(&given_up.database))
-    };
+    let is_in_log = || kept.log.is_some_and(|log| log.leads_through(&given_up.database));
     let why = match evidence {
         Some(Ok(keys)) if keys.shared > 0 => return Comparison::Contains,
         Some(_) if is_in_log() => return Comparison::Contains,
@@ -221,10 +207,7 @@ fn tolerated_values(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> usize {
 fn has_skipped_revisions(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> bool {
     let (own, theirs) = (&kept.database, &given_up.database);
     // The index in a replayed database is that of another log, with another member.
-    let is_own_index = own
-        .member_ids
-        .iter()
-        .any(|id| theirs.member_ids.contains(id));
+    let is_own_index = own.member_ids.iter().any(|id| theirs.member_ids.contains(id));
     is_own_index && own.revision > theirs.revision.saturating_add_unsigned(own.applied_index)
 }
 
@@ -235,9 +218,7 @@ fn compare_users(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
     let mut loss = UserLoss::default();
     loss.add(own, theirs);
     let is_in_log = || {
-        let has_end = kept
-            .log
-            .is_some_and(|log| log.continues(&given_up.database));
+        let has_end = kept.log.is_some_and(|log| log.continues(&given_up.database));
         has_last_request(kept, given_up).unwrap_or(has_end && !kept.pending_writes.is_empty())
     };
     if loss.is_empty() && own.is_enabled == theirs.is_enabled || given_up.is_blank() || is_in_log()
@@ -245,11 +226,7 @@ fn compare_users(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
         return Comparison::Contains;
     }
     let has_all_names = loss.users.is_empty() && loss.roles.is_empty();
-    match own
-        .position()
-        .zip(theirs.position())
-        .map(|(own, theirs)| own.cmp(&theirs))
-    {
+    match own.position().zip(theirs.position()).map(|(own, theirs)| own.cmp(&theirs)) {
         Some(Ordering::Less) => {
             Comparison::Lacks("the last changes to users and authentication".to_owned())
         }
@@ -282,10 +259,7 @@ fn compare_with_later(kept: &DataCopy<'_>, given_up: &DataCopy<'_>, revision: i6
         let Some(last) = theirs.writes().last() else {
             return Comparison::Unknown("a log can't be compared with a revision".to_owned());
         };
-        let is_last_put = log
-            .puts
-            .last()
-            .is_some_and(|put| Some(put.1) == last.digest);
+        let is_last_put = log.puts.last().is_some_and(|put| Some(put.1) == last.digest);
         // A second restore of the same snapshot repeats the ids, terms and indexes of the first.
         let is_later_put = |w: &Write| w.digest.is_some() && w.revision > Some(own.revision);
         let mut pending = kept.pending_writes.iter();
@@ -324,14 +298,8 @@ fn presence(copy: &DataCopy<'_>, write: &Write) -> Option<Presence> {
 
 /// The last put that no later write has replaced. A compaction keeps it.
 fn last_live_put(writes: &[Write]) -> Option<&Write> {
-    let is_replaced = |w: &Write| {
-        writes
-            .iter()
-            .any(|l| l.key == w.key && l.revision > w.revision)
-    };
-    writes
-        .iter()
-        .rfind(|w| w.digest.is_some() && !is_replaced(w))
+    let is_replaced = |w: &Write| writes.iter().any(|l| l.key == w.key && l.revision > w.revision);
+    writes.iter().rfind(|w| w.digest.is_some() && !is_replaced(w))
 }
 
 /// The last writes of `other` up to the revision of `copy`, whose presence in `copy` is `wanted`.
@@ -353,10 +321,7 @@ fn fork(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> Option<String> {
     let missing = passed_writes(copy, other, Presence::Missing);
     let theirs = passed_writes(copy, other, Presence::OtherValue);
     let own = passed_writes(other, copy, Presence::OtherValue);
-    let write = missing
-        .first()
-        .or(theirs.get(tolerated))
-        .or(own.get(tolerated))?;
+    let write = missing.first().or(theirs.get(tolerated)).or(own.get(tolerated))?;
     Some(format!("they differ at revision {}", write.revision?))
 }
 
@@ -385,10 +350,9 @@ fn compare_logs(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
     let has = |write: &LoggedWrite| has_entry(kept, given_up, *write);
     let is_lost = |write: &&LoggedWrite| has(write) == Some(false);
     let kept_up_to = |write: Option<&LoggedWrite>| match write.map(has) {
-        Some(None) => Comparison::Unproven(format!(
-            "only the WAL of {} is left to compare",
-            given_up.source
-        )),
+        Some(None) => {
+            Comparison::Unproven(format!("only the WAL of {} is left to compare", given_up.source))
+        }
         Some(Some(_)) | None => Comparison::Contains,
     };
     let Some(last) = given_up.pending_writes.last().filter(is_lost) else {
@@ -413,11 +377,7 @@ fn compare_logs(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
 /// None if only the numbers say so.
 fn has_entry(kept: &DataCopy<'_>, given_up: &DataCopy<'_>, write: LoggedWrite) -> Option<bool> {
     let is_related = kept.is_related(given_up);
-    if let Some(has) = kept
-        .log
-        .filter(|_| is_related)
-        .and_then(|log| log.has(write))
-    {
+    if let Some(has) = kept.log.filter(|_| is_related).and_then(|log| log.has(write)) {
         return Some(has);
     }
     let put = given_up.log.and_then(|log| log.last_puts.get(&write.index));
@@ -433,9 +393,7 @@ fn has_entry(kept: &DataCopy<'_>, given_up: &DataCopy<'_>, write: LoggedWrite) -
             let has_passed = is_related && has_term && kept.index() >= write.index;
             // Terms and indexes decide within one history. The databases show whether it is one.
             let is_compared = !given_up.database.is_blank()
-                || given_up
-                    .log
-                    .is_some_and(|log| log.continues(&kept.database));
+                || given_up.log.is_some_and(|log| log.continues(&kept.database));
             (is_compared || !has_passed).then_some(has_passed)
         }
     }

@@ -67,10 +67,7 @@ impl GivenUp {
     pub fn from_stake(stake: &Stake, view: &View) -> Self {
         let member = |host: &HostName| {
             let mut copy = view.held_data(host).filter(|copy| !copy.is_blank())?;
-            if let Some(database) = view
-                .replica_database
-                .as_ref()
-                .filter(|_| view.is_replica(host))
+            if let Some(database) = view.replica_database.as_ref().filter(|_| view.is_replica(host))
             {
                 copy.database.clone_from(database);
             }
@@ -84,10 +81,8 @@ impl GivenUp {
                     later.database.revision > copy.database.revision && later.replaces(copy)
                 })
         };
-        let found = found
-            .iter()
-            .filter(|copy| !is_earlier_file(copy))
-            .filter_map(NamedMember::from_copy);
+        let found =
+            found.iter().filter(|copy| !is_earlier_file(copy)).filter_map(NamedMember::from_copy);
         let backup = |backup: &KnownBackup| NamedBackup {
             id: backup.id.clone(),
             cluster_id: hex(backup.cluster_id),
@@ -107,39 +102,23 @@ impl GivenUp {
     fn has_backup(&self, backup: &KnownBackup, is_before_restore: bool) -> bool {
         let cluster_id = hex(backup.cluster_id);
         // Ids begin with the time.
-        let mut later = self
-            .backups
-            .iter()
-            .filter(|named| named.id >= backup.id)
-            .peekable();
+        let mut later = self.backups.iter().filter(|named| named.id >= backup.id).peekable();
         if later.peek().is_some() {
             return later
                 .any(|named| named.cluster_id == cluster_id && named.revision >= backup.revision);
         }
-        let mut members = self
-            .members
-            .iter()
-            .filter(|named| named.cluster_id == cluster_id);
-        members.any(|named| {
-            named
-                .revision
-                .map_or(is_before_restore, |last| backup.revision <= last)
-        })
+        let mut members = self.members.iter().filter(|named| named.cluster_id == cluster_id);
+        members
+            .any(|named| named.revision.map_or(is_before_restore, |last| backup.revision <= last))
     }
 
     /// Whether the copy ends no later than a copy of its cluster that the plan saw. All of its writes
     /// are then older than the restore.
     fn has_seen_end_of(&self, copy: &DataCopy<'_>) -> bool {
         let (cluster_id, own) = (hex(copy.cluster_id), last_entry(copy));
-        let members = self
-            .members
-            .iter()
-            .filter(|named| named.cluster_id == cluster_id);
+        let members = self.members.iter().filter(|named| named.cluster_id == cluster_id);
         let mut entries = members.filter_map(|named| named.entry.zip(own));
-        let mut backups = self
-            .backups
-            .iter()
-            .filter(|named| named.cluster_id == cluster_id);
+        let mut backups = self.backups.iter().filter(|named| named.cluster_id == cluster_id);
         entries.any(|(seen, own)| own[0] <= seen[0] && own[1] <= seen[1])
             || copy.pending_writes.is_empty()
                 && backups.any(|named| copy.database.revision <= named.revision)
@@ -151,9 +130,7 @@ fn hex(id: u64) -> String {
 }
 
 fn last_entry(copy: &DataCopy<'_>) -> Option<[u64; 2]> {
-    let log = copy
-        .log
-        .filter(|log| log.last_index >= copy.database.applied_index)?;
+    let log = copy.log.filter(|log| log.last_index >= copy.database.applied_index)?;
     log.writes.last().map(|write| [write.term, write.index])
 }
 
@@ -179,21 +156,15 @@ impl<'a> Restore<'a> {
             // Earlier releases left no record, but the hosts that they left out aren't members.
             None => view.specs.keys().filter(is_unlisted).collect(),
         };
-        Self {
-            receipt,
-            at_s,
-            absent,
-            hosts: view.specs.len(),
-        }
+        Self { receipt, at_s, absent, hosts: view.specs.len() }
     }
 
     /// Whether the operator accepted the loss of this copy's writes.
     pub(super) fn gave_up(&self, copy: &DataCopy<'_>) -> bool {
         let record = self.receipt.given_up.as_ref();
         if let Source::Backup(backup) = copy.source {
-            let is_before = self
-                .at_s
-                .is_none_or(|at_s| backup.taken_s <= Some(at_s + CLOCK_SLACK_S));
+            let is_before =
+                self.at_s.is_none_or(|at_s| backup.taken_s <= Some(at_s + CLOCK_SLACK_S));
             return record.map_or(is_before, |record| record.has_backup(backup, is_before));
         }
         let mut members = record.into_iter().flat_map(|record| &record.members);
@@ -208,17 +179,8 @@ impl<'a> Restore<'a> {
         if last.is_some_and(|(write, at_s)| !write.was_started_by(at_s + 1)) {
             return false;
         }
-        let listed = copy
-            .database
-            .members
-            .iter()
-            .filter(|member| !member.is_learner)
-            .count();
-        let voters = if listed == 0 {
-            self.hosts
-        } else {
-            listed.min(self.hosts)
-        };
+        let listed = copy.database.members.iter().filter(|member| !member.is_learner).count();
+        let voters = if listed == 0 { self.hosts } else { listed.min(self.hosts) };
         let record = self.receipt.given_up.as_ref();
         self.absent.len() < quorum(voters)
             || record.is_some_and(|record| record.has_seen_end_of(copy))

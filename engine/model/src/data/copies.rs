@@ -39,10 +39,7 @@ impl View {
     /// The last run on a host, and where it has moved the member's data, if it stopped halfway.
     pub(crate) fn moved_by_unfinished_run(&self, host: &HostName) -> Option<(&str, &str)> {
         let last = self.facts(host)?.last_run.as_deref()?;
-        let is_finished = matches!(
-            last.end,
-            Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. })
-        );
+        let is_finished = matches!(last.end, Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. }));
         let mut moved = self.data_dir(host)?.aside.iter();
         let path = moved.find(|path| !is_finished && path.contains(&last.run))?;
         Some((&last.run, path))
@@ -110,14 +107,10 @@ impl View {
     /// The most that can be taken from a member: through its API, from its database, by applying
     /// its log to any database that the log continues, or by salvage.
     pub fn usable_data<'a>(&'a self, host: &'a HostName) -> Option<DataCopy<'a>> {
-        let stored = self
-            .stored_data(host)
-            .filter(|_| self.stranded_dir(host).is_none());
+        let stored = self.stored_data(host).filter(|_| self.stranded_dir(host).is_none());
         let log = stored.and_then(|stored| stored.log.as_ref());
         let on_disk = stored.and_then(StoredData::sound_database);
-        let is_continued = log
-            .zip(on_disk)
-            .is_some_and(|(log, own)| log.continues(own));
+        let is_continued = log.zip(on_disk).is_some_and(|(log, own)| log.continues(own));
         if let Some(status) = self.cluster.status(host) {
             let copy = self.member_copy(host, self.served_database(host, status));
             return Some(match copy.is_working {
@@ -126,11 +119,7 @@ impl View {
             });
         }
         let own = on_disk.map(|database| self.member_copy(host, database.clone()));
-        let has_more = || {
-            !self
-                .held_data(host)
-                .is_none_or(|held| held.pending_writes.is_empty())
-        };
+        let has_more = || !self.held_data(host).is_none_or(|held| held.pending_writes.is_empty());
         let sound = match own {
             Some(own) if is_continued => Some(with_log(own, log)),
             own => log
@@ -155,25 +144,16 @@ impl View {
     ) -> Option<DataCopy<'a>> {
         let blank = StoredDatabase::blank();
         let of_members = self.stored.keys().filter_map(|other| {
-            let stored = self
-                .stored_data(other)
-                .filter(|stored| !stored.is_partial)?;
-            let base = ReplayBase::Member {
-                host: other.clone(),
-            };
+            let stored = self.stored_data(other).filter(|stored| !stored.is_partial)?;
+            let base = ReplayBase::Member { host: other.clone() };
             Some((base, stored.sound_database()?))
         });
-        let backups = self
-            .backups
-            .iter()
-            .filter(|b| [0, log.cluster_id].contains(&b.cluster_id));
+        let backups = self.backups.iter().filter(|b| [0, log.cluster_id].contains(&b.cluster_id));
         let of_backups = backups.filter_map(|backup| {
             let path = backup.path.clone();
             Some((ReplayBase::Backup { path }, backup.database.as_ref()?))
         });
-        let bases = of_members
-            .chain(of_backups)
-            .filter(|(_, database)| !database.is_blank());
+        let bases = of_members.chain(of_backups).filter(|(_, database)| !database.is_blank());
         let (base, database) = bases
             .chain([(ReplayBase::Nothing, &blank)])
             .filter(|(_, database)| log.can_replay_onto(database))
@@ -184,21 +164,16 @@ impl View {
             ReplayBase::Backup { path } => Some(CopyId::File(path.clone())),
             ReplayBase::Nothing | ReplayBase::Salvage { .. } => None,
         };
-        Some(DataCopy {
-            id,
-            base: Some(base),
-            ..copy
-        })
+        Some(DataCopy { id, base: Some(base), ..copy })
     }
 
     /// A member's revision and applied index, by its last answer.
     pub(super) fn last_position(&self, host: &HostName, status: &MemberStatus) -> (i64, u64) {
         match self.later.get(host) {
             // A plan may predict a higher revision, for example after a restore.
-            Some(&LaterReading::At {
-                revision,
-                applied_index,
-            }) if revision >= status.revision => (revision, applied_index),
+            Some(&LaterReading::At { revision, applied_index }) if revision >= status.revision => {
+                (revision, applied_index)
+            }
             Some(LaterReading::At { .. } | LaterReading::Unknown) | None => {
                 (status.revision, status.raft_applied_index)
             }
@@ -208,9 +183,7 @@ impl View {
     /// What a member reports, with the writes that were read from its disk or through its API.
     fn served_database(&self, host: &HostName, status: &MemberStatus) -> StoredDatabase {
         let (revision, applied_index) = self.last_position(host, status);
-        let log = self
-            .stored_data(host)
-            .and_then(|stored| stored.log.as_ref());
+        let log = self.stored_data(host).and_then(|stored| stored.log.as_ref());
         let on_disk = self.stored_data(host).and_then(|stored| {
             let database = stored.sound_database()?;
             let is_continued = log.is_some_and(|log| log.continues(database));
@@ -259,25 +232,18 @@ impl View {
         let id = match status {
             Some(_) if self.is_replica(host) => Some(CopyId::Cluster),
             Some(_) => Some(CopyId::Member(host.clone())),
-            None => stored
-                .and_then(StoredData::sound_database)
-                .map(|_| CopyId::Disk(host.clone())),
+            None => stored.and_then(StoredData::sound_database).map(|_| CopyId::Disk(host.clone())),
         };
         self.with_receipt(DataCopy {
             id,
             source: Source::Member(host),
-            cluster_id: status
-                .map(|s| s.cluster_id)
-                .or(log.map(|log| log.cluster_id))
-                .unwrap_or(0),
+            cluster_id: status.map(|s| s.cluster_id).or(log.map(|log| log.cluster_id)).unwrap_or(0),
             member_id: status.map(|s| s.member_id).or(log.map(|log| log.member_id)),
             database,
             is_serving: status.is_some(),
             is_working: status.is_some_and(|status| status.leader != 0),
             is_outdated: self.later.get(host) == Some(&LaterReading::Unknown),
-            time_s: stored
-                .and_then(|s| s.changed_s)
-                .filter(|_| status.is_none()),
+            time_s: stored.and_then(|s| s.changed_s).filter(|_| status.is_none()),
             ..DataCopy::default()
         })
     }
@@ -305,22 +271,14 @@ impl View {
             ..StoredDatabase::default()
         };
         let id = facts.source.as_ref().map(|source| &source.cluster_id);
-        Some(
-            self.with_receipt(DataCopy {
-                source: Source::Snapshot,
-                id: Some(CopyId::File(path.to_owned())),
-                cluster_id: id
-                    .and_then(|id| u64::from_str_radix(id, 16).ok())
-                    .unwrap_or(0),
-                database: self
-                    .snapshot_data
-                    .get(path)
-                    .cloned()
-                    .unwrap_or_else(by_facts),
-                time_s: facts.taken_s,
-                ..DataCopy::default()
-            }),
-        )
+        Some(self.with_receipt(DataCopy {
+            source: Source::Snapshot,
+            id: Some(CopyId::File(path.to_owned())),
+            cluster_id: id.and_then(|id| u64::from_str_radix(id, 16).ok()).unwrap_or(0),
+            database: self.snapshot_data.get(path).cloned().unwrap_or_else(by_facts),
+            time_s: facts.taken_s,
+            ..DataCopy::default()
+        }))
     }
 
     pub fn held_copies(&self) -> impl Iterator<Item = DataCopy<'_>> {
@@ -333,24 +291,12 @@ pub fn newest_data<'a>(
     view: &'a View,
     hosts: impl IntoIterator<Item = &'a HostName>,
 ) -> Vec<DataCopy<'a>> {
-    ranked(
-        view,
-        hosts
-            .into_iter()
-            .filter_map(|host| view.usable_data(host))
-            .collect(),
-    )
+    ranked(view, hosts.into_iter().filter_map(|host| view.usable_data(host)).collect())
 }
 
 /// The same for [`View::recovery_data`].
 pub fn newest_to_recover<'a>(view: &'a View, hosts: &'a [HostName]) -> Vec<DataCopy<'a>> {
-    ranked(
-        view,
-        hosts
-            .iter()
-            .filter_map(|host| view.recovery_data(host))
-            .collect(),
-    )
+    ranked(view, hosts.iter().filter_map(|host| view.recovery_data(host)).collect())
 }
 
 fn ranked<'a>(view: &View, mut ranked: Vec<DataCopy<'a>>) -> Vec<DataCopy<'a>> {
@@ -361,15 +307,7 @@ fn ranked<'a>(view: &View, mut ranked: Vec<DataCopy<'a>>) -> Vec<DataCopy<'a>> {
         let term = data.term().or(held.iter().filter_map(DataCopy::term).max());
         let is_sound = data.host().and_then(|host| view.log_damage(host)).is_none();
         let (is_own, revision) = (data.base.is_none(), data.database.revision);
-        Reverse((
-            replaced,
-            is_own,
-            term,
-            data.index(),
-            revision,
-            data.is_serving,
-            is_sound,
-        ))
+        Reverse((replaced, is_own, term, data.index(), revision, data.is_serving, is_sound))
     });
     ranked
 }

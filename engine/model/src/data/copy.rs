@@ -70,12 +70,8 @@ impl fmt::Display for ReplayBase {
             Self::Salvage { donors, .. } => {
                 f.write_str("its salvaged database")?;
                 let backups = donors.backups.iter().map(String::as_str);
-                let names: Vec<_> = donors
-                    .members
-                    .iter()
-                    .map(HostName::as_str)
-                    .chain(backups)
-                    .collect();
+                let names: Vec<_> =
+                    donors.members.iter().map(HostName::as_str).chain(backups).collect();
                 if names.is_empty() {
                     return Ok(());
                 }
@@ -117,16 +113,11 @@ pub struct DataCopy<'a> {
 
 impl<'a> DataCopy<'a> {
     pub fn of_backup(backup: &'a KnownBackup) -> Self {
-        let by_manifest = || StoredDatabase {
-            revision: backup.revision,
-            ..StoredDatabase::default()
-        };
+        let by_manifest =
+            || StoredDatabase { revision: backup.revision, ..StoredDatabase::default() };
         Self {
             source: Source::Backup(backup),
-            id: backup
-                .database
-                .as_ref()
-                .map(|_| CopyId::File(backup.path.clone())),
+            id: backup.database.as_ref().map(|_| CopyId::File(backup.path.clone())),
             cluster_id: backup.cluster_id,
             database: backup.database.clone().unwrap_or_else(by_manifest),
             ..Self::default()
@@ -210,10 +201,8 @@ impl<'a> DataCopy<'a> {
 
     /// Whether two hosts each have a cluster of one, with the same member id.
     pub fn is_twin_of(&self, other: &Self) -> bool {
-        let is_single = |copy: &Self| {
-            copy.member_id
-                .is_some_and(|id| copy.database.member_ids == [id])
-        };
+        let is_single =
+            |copy: &Self| copy.member_id.is_some_and(|id| copy.database.member_ids == [id]);
         let are_two = self.host().zip(other.host()).is_some_and(|(a, b)| a != b);
         are_two && self.member_id == other.member_id && is_single(self) && is_single(other)
     }
@@ -235,10 +224,7 @@ impl<'a> DataCopy<'a> {
             (Source::Backup(own), Source::Backup(theirs)) => {
                 own.was_restored && own.position > theirs.position
             }
-            _ => self
-                .restored
-                .as_ref()
-                .is_some_and(|restore| restore.gave_up(other)),
+            _ => self.restored.as_ref().is_some_and(|restore| restore.gave_up(other)),
         }
     }
 

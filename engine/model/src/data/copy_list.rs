@@ -68,18 +68,13 @@ pub fn copy_list(view: &View) -> Vec<ListedCopy> {
     copies.retain(|copy| !view.backup_copies().any(|backup| backup.replaces(copy)));
     // After a move to new addresses, nothing shows that a snapshot is this cluster's.
     if view.is_empty_cluster() || view.member_copies().iter().all(DataCopy::is_blank) {
-        copies.extend(found::in_state(view, |state| {
-            *state == CopyState::OtherCluster
-        }));
+        copies.extend(found::in_state(view, |state| *state == CopyState::OtherCluster));
     }
     let row = |(at, copy): (usize, &DataCopy<'_>)| ListedCopy {
         path: copy.source.to_string(),
         written_s: copy.time_s,
         revision: Some(copy.database.revision),
-        keys: copy
-            .database
-            .keys
-            .filter(|_| copy.pending_writes.is_empty()),
+        keys: copy.database.keys.filter(|_| copy.pending_writes.is_empty()),
         contains: (at + 1..copies.len())
             .filter(|other| compare(copy, &copies[*other]) == Comparison::Contains)
             .collect(),
@@ -105,16 +100,10 @@ pub fn copy_list(view: &View) -> Vec<ListedCopy> {
 pub fn unread_copies(view: &View, after_s: Option<i64>) -> Vec<UnreadCopy> {
     let mut all = Vec::new();
     for (host, spec) in &view.specs {
-        for found in view
-            .found_on(host)
-            .iter()
-            .filter(|found| Some(found.modified_s) > after_s)
-        {
+        for found in view.found_on(host).iter().filter(|found| Some(found.modified_s) > after_s) {
             let path = format!("{host}:{}", found.path);
-            let mut named = view
-                .snapshots
-                .keys()
-                .chain(view.backups.iter().map(|backup| &backup.path));
+            let mut named =
+                view.snapshots.keys().chain(view.backups.iter().map(|backup| &backup.path));
             let is_named = named.any(|name| std::path::Path::new(name).starts_with(&path));
             if is_named {
                 continue;
@@ -170,37 +159,23 @@ fn is_among_newest(view: &View, host: &HostName, file: &FoundPath) -> bool {
     !view.found_on(host).iter().any(|other| {
         other.is_next_to(file)
             && other.modified_s >= file.modified_s
-            && view
-                .found_files
-                .contains_key(&(host.clone(), other.path.clone()))
+            && view.found_files.contains_key(&(host.clone(), other.path.clone()))
     })
 }
 
 /// What the search leaves open, for `not checked`.
 pub fn unchecked_copies(view: &View) -> Vec<String> {
     let hint = if view.copy_search == CopySearch::Quick {
-        format!(
-            "; {status} compares larger copies",
-            status = STATUS.with("--deep")
-        )
+        format!("; {status} compares larger copies", status = STATUS.with("--deep"))
     } else {
         String::new()
     };
-    let open = found::judged(view)
-        .into_iter()
-        .filter_map(|(found, state)| {
-            let copy = found.copy.data;
-            let (CopyState::ProbablyKept(why), Source::Directory(..)) = (state, copy.source) else {
-                return None;
-            };
-            Some(format!(
-                "whether the members have all writes of {}: {why}{hint}",
-                copy.source
-            ))
-        });
-    if view.serves_data() {
-        open.collect()
-    } else {
-        open.chain(search_stops(view)).collect()
-    }
+    let open = found::judged(view).into_iter().filter_map(|(found, state)| {
+        let copy = found.copy.data;
+        let (CopyState::ProbablyKept(why), Source::Directory(..)) = (state, copy.source) else {
+            return None;
+        };
+        Some(format!("whether the members have all writes of {}: {why}{hint}", copy.source))
+    });
+    if view.serves_data() { open.collect() } else { open.chain(search_stops(view)).collect() }
 }

@@ -58,11 +58,7 @@ pub struct KeyEvidence {
 impl KeyEvidence {
     /// For an earlier copy that ends at `revision`, and a later one that is read at `read_at`.
     pub fn new(revision: i64, read_at: i64) -> Self {
-        Self {
-            revision,
-            is_exact: read_at <= revision,
-            ..Self::default()
-        }
+        Self { revision, is_exact: read_at <= revision, ..Self::default() }
     }
 
     /// Adds one key, as each copy has it.
@@ -76,13 +72,7 @@ impl KeyEvidence {
             (Some(_), None) => self.contradictions += u64::from(self.is_exact),
             (None, Some(_)) => self.contradictions += 1,
             (Some(old), Some(new)) if old == new => self.shared += 1,
-            (Some(old), Some(new))
-                if old
-                    == KeyState {
-                        digest: old.digest,
-                        ..new
-                    } =>
-            {
+            (Some(old), Some(new)) if old == KeyState { digest: old.digest, ..new } => {
                 self.other_values += 1
             }
             (Some(old), Some(new)) => self.contradictions += u64::from(!self.can_become(old, new)),
@@ -102,12 +92,7 @@ mod tests {
     use super::*;
 
     fn key(create_revision: i64, mod_revision: i64, version: u32) -> Option<KeyState> {
-        Some(KeyState {
-            create_revision,
-            mod_revision,
-            version,
-            digest: 0,
-        })
+        Some(KeyState { create_revision, mod_revision, version, digest: 0 })
     }
 
     #[test]
@@ -141,11 +126,7 @@ mod tests {
         for (name, earlier, later, read_at, expected) in cases {
             let mut evidence = KeyEvidence::new(10, read_at);
             evidence.add(earlier, later);
-            assert_eq!(
-                (evidence.shared, evidence.contradictions),
-                expected,
-                "{name}"
-            );
+            assert_eq!((evidence.shared, evidence.contradictions), expected, "{name}");
         }
     }
 }

@@ -75,10 +75,9 @@ pub fn usable_log(stored: &StoredData) -> Result<&StoredLog, String> {
     };
     match &stored.log {
         None => Err("it has no WAL".to_owned()),
-        Some(StoredLog {
-            damage: Some(damage),
-            ..
-        }) => Err(format!("its WAL is corrupt: {damage}")),
+        Some(StoredLog { damage: Some(damage), .. }) => {
+            Err(format!("its WAL is corrupt: {damage}"))
+        }
         Some(log) if log.continues(database) => Ok(log),
         Some(_) => Err("its WAL doesn't continue its database".to_owned()),
     }
@@ -93,9 +92,7 @@ pub const fn recency(log: &StoredLog) -> (u64, u64) {
 /// start empty get their old ones.
 pub fn last_committed_write(log: &StoredLog) -> Option<LoggedWrite> {
     let mut writes = log.writes.iter();
-    writes
-        .rfind(|write| write.index <= log.commit_index)
-        .copied()
+    writes.rfind(|write| write.index <= log.commit_index).copied()
 }
 
 /// The hosts on which old data directories take more than is free, or leave no room for a restore.
@@ -136,9 +133,7 @@ fn sizes_on<'v>(host: &HostName, mount: &str, view: &'v View) -> BTreeMap<&'v st
 /// The old data directories on these file systems, with a column of sizes for each host. The names
 /// that runs give them begin with the time, so the oldest comes first. None if there are none.
 pub fn size_table(disks: &[(&HostName, &str)], view: &View) -> Option<String> {
-    let sizes = disks
-        .iter()
-        .map(|(host, mount)| (*host, sizes_on(host, mount, view)));
+    let sizes = disks.iter().map(|(host, mount)| (*host, sizes_on(host, mount, view)));
     let sizes: Vec<_> = sizes.filter(|(_, own)| !own.is_empty()).collect();
     let paths: BTreeSet<_> = sizes.iter().flat_map(|(_, own)| own.keys()).collect();
     if paths.is_empty() {
@@ -170,22 +165,15 @@ mod tests {
 
     #[test]
     fn a_deposed_leader_is_behind_although_its_wal_is_longer() {
-        let log = |last_term, last_index| StoredLog {
-            last_term,
-            last_index,
-            ..StoredLog::default()
-        };
+        let log =
+            |last_term, last_index| StoredLog { last_term, last_index, ..StoredLog::default() };
         assert!(recency(&log(2, 90)) < recency(&log(3, 80)));
         assert!(recency(&log(3, 80)) < recency(&log(3, 81)));
     }
 
     #[test]
     fn an_uncommitted_write_says_nothing_about_the_history() {
-        let write = |index| LoggedWrite {
-            index,
-            term: 2,
-            request: index,
-        };
+        let write = |index| LoggedWrite { index, term: 2, request: index };
         let log = StoredLog {
             commit_index: 8,
             writes: [write(7), write(9)].into(),

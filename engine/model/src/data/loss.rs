@@ -94,10 +94,7 @@ impl Gap {
     }
 
     pub const fn is_unknown(&self) -> bool {
-        matches!(
-            self.comparison,
-            Comparison::Unknown(_) | Comparison::Unproven(_)
-        )
+        matches!(self.comparison, Comparison::Unknown(_) | Comparison::Unproven(_))
     }
 
     pub const fn is_other_history(&self) -> bool {
@@ -120,9 +117,7 @@ impl Gap {
     }
 
     fn text(&self, is: &str, are: &str) -> String {
-        let Self {
-            positions, name, ..
-        } = self;
+        let Self { positions, name, .. } = self;
         match &self.comparison {
             Comparison::Contains => positions.clone(),
             Comparison::Lacks(what) if what.starts_with("1 ") => {
@@ -169,20 +164,10 @@ pub struct Mark {
 
 impl Mark {
     pub fn of(host: &HostName, view: &View) -> Self {
-        if let Some(status) = view
-            .cluster
-            .status(host)
-            .filter(|_| view.is_read_in_run(host))
-        {
-            return Self {
-                revision: Some(status.revision),
-                ..Self::default()
-            };
+        if let Some(status) = view.cluster.status(host).filter(|_| view.is_read_in_run(host)) {
+            return Self { revision: Some(status.revision), ..Self::default() };
         }
-        view.held_data(host)
-            .as_ref()
-            .map(Self::from_copy)
-            .unwrap_or_default()
+        view.held_data(host).as_ref().map(Self::from_copy).unwrap_or_default()
     }
 
     /// Whether the copy ends with this write.
@@ -262,9 +247,7 @@ fn unread(host: &HostName, view: &View) -> Option<String> {
         return Some(format!("its volume {mount} isn't mounted"));
     }
     let error = view.stored.get(host)?.as_ref().err();
-    error
-        .filter(|_| view.cluster.status(host).is_none())
-        .cloned()
+    error.filter(|_| view.cluster.status(host).is_none()).cloned()
 }
 
 impl Stake {
@@ -278,11 +261,7 @@ impl Stake {
         let mut gaps = gaps(view, kept.as_slice(), &self.hosts);
         if let Some(kept) = kept {
             let backups = self.other_backups(&kept, view);
-            gaps.extend(
-                backups
-                    .iter()
-                    .filter_map(|backup| Gap::between(&kept, backup)),
-            );
+            gaps.extend(backups.iter().filter_map(|backup| Gap::between(&kept, backup)));
             gaps.extend(gap_to_later_copy(view, &kept));
             gaps.extend(Gap::within(&kept));
         }
@@ -304,9 +283,7 @@ impl Stake {
 
     /// The members whose data goes unread, each with the reason.
     pub fn unread_disks(&self, view: &View) -> impl Iterator<Item = (&HostName, String)> {
-        self.hosts
-            .iter()
-            .filter_map(|host| Some((host, unread(host, view)?)))
+        self.hosts.iter().filter_map(|host| Some((host, unread(host, view)?)))
     }
 
     /// The backups that are neither restored now nor given up already.
@@ -323,19 +300,11 @@ impl Stake {
         let Some(kept) = self.replacement(view) else {
             return Vec::new();
         };
-        let mut members: Vec<_> = self
-            .hosts
-            .iter()
-            .filter_map(|host| view.held_data(host))
-            .collect();
+        let mut members: Vec<_> =
+            self.hosts.iter().filter_map(|host| view.held_data(host)).collect();
         members.sort_by_key(|copy| {
             let is_cluster = copy.id == Some(CopyId::Cluster);
-            Reverse((
-                is_cluster,
-                copy.id.is_some(),
-                copy.database.revision,
-                copy.is_serving,
-            ))
+            Reverse((is_cluster, copy.id.is_some(), copy.database.revision, copy.is_serving))
         });
         let contains = |a: &DataCopy<'_>, b: &DataCopy<'_>| compare(a, b) == Comparison::Contains;
         let probably_contains = |a: &DataCopy<'_>, b: &DataCopy<'_>| {
@@ -344,11 +313,7 @@ impl Stake {
         let mut found = found::in_state(view, CopyState::is_unused);
         found.retain(|copy| copy.directory().is_some() || !probably_contains(&kept, copy));
         let mut newest: Vec<DataCopy<'a>> = Vec::new();
-        for copy in members
-            .into_iter()
-            .chain(found)
-            .chain(self.other_backups(&kept, view))
-        {
+        for copy in members.into_iter().chain(found).chain(self.other_backups(&kept, view)) {
             let is_open = copy.is_working && self.is_chosen() || !contains(&kept, &copy);
             if is_open
                 && !newest.iter().any(|known| {
@@ -402,18 +367,12 @@ impl Stake {
             kept.push(nothing());
             return gaps(view, &kept, &self.hosts);
         }
-        let mut gaps = gaps(
-            view,
-            &working,
-            self.hosts.iter().filter(|host| !view.is_replica(host)),
-        );
+        let mut gaps =
+            gaps(view, &working, self.hosts.iter().filter(|host| !view.is_replica(host)));
         // A dead disk is why members are replaced. It only matters if the cluster has lost its data.
         let has_data = working.iter().any(|copy| !copy.is_blank());
         for gap in &mut gaps {
-            let is_dead = gap
-                .host
-                .as_ref()
-                .is_some_and(|host| unread(host, view).is_some());
+            let is_dead = gap.host.as_ref().is_some_and(|host| unread(host, view).is_some());
             gap.needs_consent &= !(is_dead && has_data);
         }
         gaps
@@ -428,20 +387,12 @@ impl Stake {
             let is_started = |host: &HostName| self.hosts.contains(host) && !view.is_replica(host);
             let joining =
                 confirmed.filter(|c| c.host().is_some_and(is_started) && cluster.is_related(c));
-            return joining
-                .filter_map(|copy| gap_in_all(&working, &copy))
-                .collect();
+            return joining.filter_map(|copy| gap_in_all(&working, &copy)).collect();
         }
-        let is_running = |host| {
-            view.cluster
-                .members
-                .get(host)
-                .is_some_and(MemberProbe::has_no_leader)
-        };
-        let voters = view
-            .specs
-            .keys()
-            .filter(|host| self.hosts.contains(host) || is_running(*host));
+        let is_running =
+            |host| view.cluster.members.get(host).is_some_and(MemberProbe::has_no_leader);
+        let voters =
+            view.specs.keys().filter(|host| self.hosts.contains(host) || is_running(*host));
         let mut voters: Vec<_> = voters
             .filter_map(|host| view.usable_data(host))
             .filter(|copy| !copy.is_salvaged())
@@ -451,13 +402,11 @@ impl Stake {
             voter.database.found = Found::default();
         }
         // A member that works as a cluster of its own isn't affected.
-        let outvoted = confirmed
-            .filter(|copy| !copy.is_working)
-            .filter_map(|copy| {
-                let lacking = voters.iter().filter_map(|voter| Gap::between(voter, &copy));
-                let mut lacking = lacking.filter(|gap| gap.needs_consent && !gap.is_unknown());
-                lacking.nth(quorum(view.quorum().voters) - 1)
-            });
+        let outvoted = confirmed.filter(|copy| !copy.is_working).filter_map(|copy| {
+            let lacking = voters.iter().filter_map(|voter| Gap::between(voter, &copy));
+            let mut lacking = lacking.filter(|gap| gap.needs_consent && !gap.is_unknown());
+            lacking.nth(quorum(view.quorum().voters) - 1)
+        });
         outvoted.collect()
     }
 }
@@ -477,9 +426,8 @@ pub fn working_copies<'a>(
     view: &'a View,
     hosts: impl Iterator<Item = &'a HostName>,
 ) -> Vec<DataCopy<'a>> {
-    let copies = hosts
-        .filter(|host| view.is_in_step(host))
-        .filter_map(|host| view.usable_data(host));
+    let copies =
+        hosts.filter(|host| view.is_in_step(host)).filter_map(|host| view.usable_data(host));
     let source = Source::Cluster;
     let mut copies: Vec<_> = copies.map(|copy| DataCopy { source, ..copy }).collect();
     copies.sort_by_key(|copy| Reverse(copy.database.revision));
@@ -493,10 +441,7 @@ pub fn is_contained_in<'h>(
     others: impl Iterator<Item = &'h HostName>,
 ) -> bool {
     let others: Vec<_> = others.cloned().collect();
-    let kept: Vec<_> = others
-        .iter()
-        .filter_map(|other| view.held_data(other))
-        .collect();
+    let kept: Vec<_> = others.iter().filter_map(|other| view.held_data(other)).collect();
     !kept.is_empty() && gaps(view, &kept, [host]).is_empty()
 }
 
@@ -521,10 +466,7 @@ pub fn gaps<'h>(
         let gap = gap_in_all(kept, &copy)?;
 
         // The gate compares such members again once they have stopped.
-        let mut working = kept
-            .iter()
-            .filter(|kept| kept.is_working)
-            .filter_map(DataCopy::host);
+        let mut working = kept.iter().filter(|kept| kept.is_working).filter_map(DataCopy::host);
         if !gap.is_other_history() && working.any(|survivor| keeps_up_with(view, survivor, host)) {
             return None;
         }
@@ -537,22 +479,12 @@ pub fn gaps<'h>(
 /// The gap in the first of the kept copies, unless any of them contains `given_up`. A member that
 /// couldn't be searched doesn't outweigh one that shows another history.
 fn gap_in_all(kept: &[DataCopy<'_>], given_up: &DataCopy<'_>) -> Option<Gap> {
-    let gaps: Option<Vec<_>> = kept
-        .iter()
-        .map(|kept| Gap::between(kept, given_up))
-        .collect();
+    let gaps: Option<Vec<_>> = kept.iter().map(|kept| Gap::between(kept, given_up)).collect();
     gaps?.into_iter().reduce(|first, other| {
-        if first.is_unknown() && other.is_other_history() {
-            other
-        } else {
-            first
-        }
+        if first.is_unknown() && other.is_other_history() { other } else { first }
     })
 }
 
 fn nothing() -> DataCopy<'static> {
-    DataCopy {
-        database: StoredDatabase::blank(),
-        ..DataCopy::default()
-    }
+    DataCopy { database: StoredDatabase::blank(), ..DataCopy::default() }
 }

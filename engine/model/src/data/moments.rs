@@ -48,10 +48,7 @@ pub fn read_too_early(view: &View) -> Vec<HostName> {
     let mut files = found::of_cluster(view)
         .chain(view.backup_copies())
         .chain(snapshots.filter_map(|path| view.snapshot_copy(path)));
-    let has_outsider = view
-        .cluster
-        .serving()
-        .any(|(host, _)| !view.is_replica(host));
+    let has_outsider = view.cluster.serving().any(|(host, _)| !view.is_replica(host));
     if view.stored.is_empty() && !has_outsider && !files.any(looks_ahead) {
         return Vec::new();
     }
@@ -100,9 +97,7 @@ pub fn commit_indexes(
         peer_answers().map(|peer| peer.raft_index).max()
     };
     let hosts = answers.keys();
-    hosts
-        .filter_map(|host| Some((host.clone(), commit_index(host)?)))
-        .collect()
+    hosts.filter_map(|host| Some((host.clone(), commit_index(host)?))).collect()
 }
 
 /// Whether a replica has since applied all that another replica had at its first answer. Under

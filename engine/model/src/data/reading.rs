@@ -15,9 +15,7 @@ use crate::view::{Needs, View};
 pub fn disks_to_read(view: &View, needs: &Needs) -> Vec<(HostName, DiskQuery)> {
     // Only a replica's last writes can show that a directory contains the cluster's data.
     let may_contain_cluster = |copy: DataCopy<'_>| {
-        view.cluster
-            .serving()
-            .all(|(_, status)| status.revision < copy.highest_revision())
+        view.cluster.serving().all(|(_, status)| status.revision < copy.highest_revision())
     };
     let reads_all = needs.disks_of_replicas
         || found::of_cluster(view).any(may_contain_cluster)
@@ -46,9 +44,7 @@ pub fn disks_to_read(view: &View, needs: &Needs) -> Vec<(HostName, DiskQuery)> {
         })
     };
     let hosts = view.specs.keys();
-    hosts
-        .filter_map(|host| Some((host.clone(), query(host)?)))
-        .collect()
+    hosts.filter_map(|host| Some((host.clone(), query(host)?))).collect()
 }
 
 /// The last writes of all copies.
@@ -58,21 +54,12 @@ pub fn writes_to_find(view: &View) -> BTreeSet<Write> {
         .held_copies()
         .chain(found::of_cluster(view))
         .chain(view.backup_copies())
-        .chain(
-            view.specs
-                .keys()
-                .filter_map(|host| salvaged_copy(view, host)),
-        )
+        .chain(view.specs.keys().filter_map(|host| salvaged_copy(view, host)))
     {
         all.extend(copy.database.writes().iter().cloned());
         let has_more = !copy.pending_writes.is_empty();
-        let log = copy
-            .log
-            .filter(|log| has_more || !log.continues(&copy.database));
-        all.extend(
-            log.into_iter()
-                .flat_map(|log| log.last_puts.values().cloned()),
-        );
+        let log = copy.log.filter(|log| has_more || !log.continues(&copy.database));
+        all.extend(log.into_iter().flat_map(|log| log.last_puts.values().cloned()));
     }
     let files = view.snapshot_data.values();
     all.extend(files.flat_map(StoredDatabase::writes).cloned());
@@ -83,9 +70,7 @@ pub fn writes_to_find(view: &View) -> BTreeSet<Write> {
 /// it with the others. Last writes can't show a wrong value in an older key.
 pub fn revisions_to_hash(view: &View) -> BTreeMap<PathOnHost, BTreeSet<i64>> {
     let is_verified = |stored: &Result<StoredData, String>| {
-        stored
-            .as_ref()
-            .is_ok_and(|stored| !stored.is_partial && stored.sound_database().is_some())
+        stored.as_ref().is_ok_and(|stored| !stored.is_partial && stored.sound_database().is_some())
     };
     let members = view.stored.iter().filter(|(_, stored)| is_verified(stored));
     let members = members.filter_map(|(host, _)| {
@@ -117,10 +102,7 @@ pub(crate) fn uncompared<'v>(view: &'v View, copy: &DataCopy<'_>) -> Vec<&'v Hos
 
 /// The replica that has got furthest. It stands for the cluster.
 pub fn best_replica(view: &View) -> Option<&HostName> {
-    let replicas = view
-        .cluster
-        .serving()
-        .filter(|(host, _)| view.is_replica(host));
+    let replicas = view.cluster.serving().filter(|(host, _)| view.is_replica(host));
     let best = replicas.max_by_key(|(host, status)| {
         let is_follower = status.leader != status.member_id;
         (
@@ -145,30 +127,16 @@ pub fn unproven_pairs(view: &View, most_bytes: u64) -> BTreeMap<(CopyId, CopyId)
     found.retain(|copy| copy.directory().is_some() || std::mem::take(&mut is_first_file));
     let is_worth = |pair: [&DataCopy<'_>; 2]| {
         let size = pair[0].database.size.max(pair[1].database.size);
-        pair.iter()
-            .all(|copy| copy.argument().is_none() || size <= bytes_worth(view, copy))
+        pair.iter().all(|copy| copy.argument().is_none() || size <= bytes_worth(view, copy))
     };
-    let earlier: Vec<_> = view
-        .held_copies()
-        .chain(found.clone())
-        .chain(view.backup_copies())
-        .filter(fits)
-        .collect();
+    let earlier: Vec<_> =
+        view.held_copies().chain(found.clone()).chain(view.backup_copies()).filter(fits).collect();
     let members = view.specs.keys().filter_map(|host| view.usable_data(host));
-    let files = view
-        .snapshot_data
-        .keys()
-        .filter_map(|path| view.snapshot_copy(path));
+    let files = view.snapshot_data.keys().filter_map(|path| view.snapshot_copy(path));
     let mut pairs = BTreeMap::new();
-    for later in members
-        .chain(found)
-        .chain(view.backup_copies())
-        .chain(files)
-        .filter(fits)
-    {
-        for other in earlier
-            .iter()
-            .filter(|other| is_unproven(&later, other) && is_worth([&later, other]))
+    for later in members.chain(found).chain(view.backup_copies()).chain(files).filter(fits) {
+        for other in
+            earlier.iter().filter(|other| is_unproven(&later, other) && is_worth([&later, other]))
         {
             let ids = later.id.clone().zip(other.id.clone());
             pairs.extend(ids.map(|ids| (ids, other.database.last_revision())));
@@ -195,14 +163,9 @@ pub fn logs_to_read(view: &View) -> Vec<(HostName, DiskQuery)> {
         let open: BTreeSet<_> = open.chain(applied.map(|write| write.index)).collect();
         Some(DiskQuery::Entries(*open.first()?, *open.last()?))
     };
-    let unread = view
-        .specs
-        .keys()
-        .filter(|host| !view.stored.contains_key(*host));
+    let unread = view.specs.keys().filter(|host| !view.stored.contains_key(*host));
     let replicas = unread.filter(|host| view.is_replica(host) && view.facts(host).is_some());
-    replicas
-        .filter_map(|host| Some((host.clone(), query(host)?)))
-        .collect()
+    replicas.filter_map(|host| Some((host.clone(), query(host)?))).collect()
 }
 
 /// The copies whose older WAL files may show whether they have passed through another copy. For one
@@ -236,10 +199,7 @@ pub fn logs_to_complete(view: &View) -> Vec<CopyId> {
         Some((id, view.directory_copy(host, path)?))
     });
     let short = members.chain(directories);
-    short
-        .filter(|(_, own)| needs_older_files(own))
-        .map(|(id, _)| id)
-        .collect()
+    short.filter(|(_, own)| needs_older_files(own)).map(|(id, _)| id).collect()
 }
 
 fn is_unproven(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> bool {
@@ -250,9 +210,6 @@ impl StoredDatabase {
     /// The search for those of the writes that its own last writes and its revision don't settle.
     pub fn search_for<'w>(&self, writes: impl IntoIterator<Item = &'w Write>) -> Search {
         let is_open = |w: &&Write| w.revision <= Some(self.revision) && !self.writes().contains(w);
-        Search {
-            writes: writes.into_iter().filter(is_open).cloned().collect(),
-            hashes: Vec::new(),
-        }
+        Search { writes: writes.into_iter().filter(is_open).cloned().collect(), hashes: Vec::new() }
     }
 }

@@ -88,10 +88,7 @@ pub fn databases_to_salvage(view: &View) -> Vec<(HostName, Donors)> {
     if view.serves_data() {
         return Vec::new();
     }
-    let read = view
-        .stored
-        .keys()
-        .filter_map(|host| Some((host, view.stored_data(host)?)));
+    let read = view.stored.keys().filter_map(|host| Some((host, view.stored_data(host)?)));
     let whole: Vec<_> = read.filter(|(_, stored)| !stored.is_partial).collect();
     let mut all = Vec::new();
     for (host, stored) in &whole {
@@ -105,9 +102,8 @@ pub fn databases_to_salvage(view: &View) -> Vec<(HostName, Donors)> {
         if has_all_in_log || !has_chance {
             continue;
         }
-        let others = whole
-            .iter()
-            .filter(|(other, stored)| other != host && stored.database.is_some());
+        let others =
+            whole.iter().filter(|(other, stored)| other != host && stored.database.is_some());
         let backups = view.backups.iter().map(|backup| backup.path.clone());
         let donors = Donors {
             members: others.map(|(other, _)| (*other).clone()).collect(),
@@ -132,12 +128,8 @@ fn found_sources(view: &View, corrupt: &StoredData) -> Vec<String> {
         let log = corrupt.log.as_ref();
         let name = copy.source.to_string();
         if is_trusted && view.backups.iter().all(|backup| backup.path != name) {
-            let fits = log.map(|log| {
-                (
-                    log.can_replay_onto(&copy.database),
-                    log.is_of(&copy.database),
-                )
-            });
+            let fits =
+                log.map(|log| (log.can_replay_onto(&copy.database), log.is_of(&copy.database)));
             sources.push((fits, copy.database.revision, name));
         }
     }
@@ -147,17 +139,8 @@ fn found_sources(view: &View, corrupt: &StoredData) -> Vec<String> {
 }
 
 pub fn salvaged_copy<'a>(view: &'a View, host: &'a HostName) -> Option<DataCopy<'a>> {
-    let Salvaged {
-        database,
-        donors,
-        losses,
-        ..
-    } = view.salvaged(host)?.clone();
-    let log = view
-        .stored_data(host)?
-        .log
-        .as_ref()
-        .filter(|log| log.continues(&database));
+    let Salvaged { database, donors, losses, .. } = view.salvaged(host)?.clone();
+    let log = view.stored_data(host)?.log.as_ref().filter(|log| log.continues(&database));
     Some(DataCopy {
         id: Some(CopyId::Disk(host.clone())),
         base: Some(ReplayBase::Salvage { donors, losses }),

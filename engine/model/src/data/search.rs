@@ -47,11 +47,7 @@ pub struct CopyQuery {
 
 impl CopyQuery {
     pub fn new(spec: &MemberSpec, extent: CopySearch) -> Self {
-        Self {
-            data_dir: spec.data_dir.clone(),
-            wal_dir: V2Query::of(spec).wal_dir,
-            extent,
-        }
+        Self { data_dir: spec.data_dir.clone(), wal_dir: V2Query::of(spec).wal_dir, extent }
     }
 }
 
@@ -173,10 +169,7 @@ pub fn copy_queries(view: &View, extent: CopySearch) -> Vec<(HostName, CopyQuery
 pub fn sort_found(view: &mut View) {
     let sorted = view.specs.values().map(|spec| {
         let all = view.found_on(&spec.host).iter();
-        let mut all: Vec<_> = all
-            .filter(|found| is_new(view, spec, found))
-            .cloned()
-            .collect();
+        let mut all: Vec<_> = all.filter(|found| is_new(view, spec, found)).cloned().collect();
         all.sort_by_cached_key(|found| {
             let rank = found.kind.max(FoundKind::PackedDatabase);
             (rank, Reverse((found.modified_s, found.path.clone())))
@@ -200,21 +193,14 @@ fn is_new(view: &View, spec: &MemberSpec, found: &FoundPath) -> bool {
     });
     let is_in_use = neighbors.clone().any(|other| {
         other.data_dir == found.path
-            || other
-                .wal_dir
-                .as_ref()
-                .is_some_and(|dir| path.starts_with(dir))
+            || other.wal_dir.as_ref().is_some_and(|dir| path.starts_with(dir))
     });
-    let nearest = neighbors
-        .filter(|other| view.found_on(&other.host).contains(found))
-        .min_by_key(|other| {
+    let nearest =
+        neighbors.filter(|other| view.found_on(&other.host).contains(found)).min_by_key(|other| {
             let pairs = other.data_dir.bytes().zip(found.path.bytes());
             Reverse(pairs.take_while(|(a, b)| a == b).count())
         });
-    let stored = view
-        .backups
-        .iter()
-        .filter(|backup| backup.id != backup.path);
+    let stored = view.backups.iter().filter(|backup| backup.id != backup.path);
     let mut stores = stored.filter_map(|backup| Path::new(&backup.path).parent()?.parent());
     !is_in_use
         && nearest.is_none_or(|other| other.host == spec.host)
@@ -223,11 +209,7 @@ fn is_new(view: &View, spec: &MemberSpec, found: &FoundPath) -> bool {
 
 pub fn directories_to_read(view: &View) -> Vec<(PathOnHost, DiskQuery)> {
     let mut all = Vec::new();
-    for (host, spec) in view
-        .specs
-        .iter()
-        .filter(|(host, _)| view.facts(host).is_some())
-    {
+    for (host, spec) in view.specs.iter().filter(|(host, _)| view.facts(host).is_some()) {
         let dirs = view.found_on(host).iter().filter(|found| {
             view.copy_search != CopySearch::None
                 && found.is_directory()
@@ -239,17 +221,11 @@ pub fn directories_to_read(view: &View) -> Vec<(PathOnHost, DiskQuery)> {
             // The end of a log can have 64 MB.
             let skips_log =
                 is_routine_look(view, Some(dir.modified_s)) && dir.kind == FoundKind::Directory;
-            let query = if skips_log {
-                DiskQuery::DatabaseHeader
-            } else {
-                DiskQuery::Header
-            };
+            let query = if skips_log { DiskQuery::DatabaseHeader } else { DiskQuery::Header };
             all.push(((host.clone(), dir.path.clone()), query));
         }
         all.extend(
-            spec.data_copy
-                .iter()
-                .map(|path| ((host.clone(), path.clone()), DiskQuery::Header)),
+            spec.data_copy.iter().map(|path| ((host.clone(), path.clone()), DiskQuery::Header)),
         );
     }
     all
@@ -295,15 +271,10 @@ pub fn files_to_read(view: &View) -> Vec<(HostName, FoundPath, bool)> {
     let newest_s = found::newest_write_s(view);
     let next = |host: &HostName| {
         let mut bytes_left = SMALL_BYTES;
-        let files = view
-            .found_on(host)
-            .iter()
-            .filter(|found| !found.is_directory());
+        let files = view.found_on(host).iter().filter(|found| !found.is_directory());
         files.take(MOST_FILES).find_map(|file| {
-            let fits = bytes_left
-                .checked_sub(file.size)
-                .inspect(|left| bytes_left = *left)
-                .is_some();
+            let fits =
+                bytes_left.checked_sub(file.size).inspect(|left| bytes_left = *left).is_some();
             let may_be_best =
                 is_open && Some(file.modified_s) > newest_s && is_likely_copy(view, host, file);
             let is_whole = match file.kind {
@@ -316,9 +287,7 @@ pub fn files_to_read(view: &View) -> Vec<(HostName, FoundPath, bool)> {
                 | FoundKind::Directory
                 | FoundKind::LogDirectory => false,
             };
-            let is_read = view
-                .found_files
-                .contains_key(&(host.clone(), file.path.clone()));
+            let is_read = view.found_files.contains_key(&(host.clone(), file.path.clone()));
             (!is_read).then(|| (host.clone(), file.clone(), is_whole))
         })
     };
@@ -331,10 +300,7 @@ pub(super) fn is_likely_copy(view: &View, host: &HostName, file: &FoundPath) -> 
         |found: &FoundPath| !matches!(found.kind, FoundKind::Sealed | FoundKind::Archive);
     is_plain(file)
         || file.path.to_lowercase().contains("etcd")
-        || view
-            .found_on(host)
-            .iter()
-            .any(|other| is_plain(other) && other.is_next_to(file))
+        || view.found_on(host).iter().any(|other| is_plain(other) && other.is_next_to(file))
 }
 
 /// Why the searches are incomplete, in one sentence for all hosts. None if they are complete.
@@ -344,18 +310,12 @@ pub fn search_stops(view: &View) -> Option<String> {
     }
     let mut hosts: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for host in view.specs.keys() {
-        for stop in view
-            .facts(host)
-            .iter()
-            .flat_map(|facts| &facts.copies.stops)
-        {
+        for stop in view.facts(host).iter().flat_map(|facts| &facts.copies.stops) {
             hosts.entry(stop).or_default().push(host.as_str());
         }
     }
-    let reasons: Vec<_> = hosts
-        .iter()
-        .map(|(stop, hosts)| format!("on {}, {stop}", hosts.join(", ")))
-        .collect();
+    let reasons: Vec<_> =
+        hosts.iter().map(|(stop, hosts)| format!("on {}, {stop}", hosts.join(", "))).collect();
     (!reasons.is_empty()).then(|| {
         format!(
             "the search for copies of the data is incomplete: {}. If you know of a newer copy, name it with `-e snapshot=HOST:/PATH`",

@@ -37,9 +37,9 @@ impl Action {
             },
             Resource::Service { name, state, .. } => match state {
                 ServiceState::Stopped | ServiceState::Restarted => Some(DataEffect::Stops),
-                ServiceState::Running | ServiceState::Reloaded => member
-                    .filter(|spec| spec.unit == name)
-                    .and(Some(DataEffect::Starts)),
+                ServiceState::Running | ServiceState::Reloaded => {
+                    member.filter(|spec| spec.unit == name).and(Some(DataEffect::Starts))
+                }
             },
             Resource::System(SystemChange::Reboot)
             | Resource::Cluster(ClusterChange::RemoveMember { .. }) => Some(DataEffect::Stops),
@@ -180,20 +180,11 @@ impl Stake {
         let Kept::Survivor { host, path } = &self.kept else {
             return false;
         };
-        let Some(spec) = plan
-            .members
-            .get(host)
-            .filter(|spec| spec.data_copy.is_none())
-        else {
+        let Some(spec) = plan.members.get(host).filter(|spec| spec.data_copy.is_none()) else {
             return false;
         };
-        let work = plan
-            .steps()
-            .flat_map(|step| &step.work)
-            .filter(|work| work.host == *host);
-        let actions = work
-            .flat_map(|work| &work.actions)
-            .map(|planned| &planned.action);
+        let work = plan.steps().flat_map(|step| &step.work).filter(|work| work.host == *host);
+        let actions = work.flat_map(|work| &work.actions).map(|planned| &planned.action);
         let mut before_snapshot = actions.take_while(
             |action| !matches!(action, Action::SaveSnapshot { dest, .. } if dest == path),
         );
@@ -213,16 +204,11 @@ impl Stake {
 
     /// What has to be observed on hosts and members.
     pub fn needs(&self, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
-        let probe = |spec: &MemberSpec| ProbeRequest {
-            data_dirs: spec.data_dirs(),
-            ..running_probe(spec)
-        };
+        let probe =
+            |spec: &MemberSpec| ProbeRequest { data_dirs: spec.data_dirs(), ..running_probe(spec) };
         let is_total = self.kept == Kept::Others && self.hosts.len() == specs.len();
         let mut needs = Needs {
-            hosts: specs
-                .iter()
-                .map(|(host, spec)| (host.clone(), probe(spec)))
-                .collect(),
+            hosts: specs.iter().map(|(host, spec)| (host.clone(), probe(spec))).collect(),
             members: specs.clone(),
             disks: DiskReading::Headers,
             compared_bytes: match self.kept {
@@ -256,10 +242,7 @@ fn restored(plan: &Plan) -> Option<Kept> {
     });
     let survivor = actions().find_map(|action| match action {
         Action::SaveSnapshot { member, dest, .. } if Some(dest) == path.as_ref() => {
-            Some(Kept::Survivor {
-                host: member.clone(),
-                path: dest.clone(),
-            })
+            Some(Kept::Survivor { host: member.clone(), path: dest.clone() })
         }
         _ => None,
     });

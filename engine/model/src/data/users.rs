@@ -75,23 +75,17 @@ impl UserLoss {
     pub fn add(&mut self, kept: &StoredUsers, given_up: &StoredUsers) {
         self.users.extend(only_in(&given_up.users, &kept.users));
         self.roles.extend(only_in(&given_up.roles, &kept.roles));
-        self.deleted_users
-            .extend(only_in(&kept.users, &given_up.users));
-        self.changed_users
-            .extend(differing(&kept.users, &given_up.users));
-        self.changed_roles
-            .extend(differing(&kept.roles, &given_up.roles));
+        self.deleted_users.extend(only_in(&kept.users, &given_up.users));
+        self.changed_users.extend(differing(&kept.users, &given_up.users));
+        self.changed_roles.extend(differing(&kept.roles, &given_up.roles));
         if kept.revision != given_up.revision {
-            self.changed_users
-                .extend(differing(&kept.passwords, &given_up.passwords));
+            self.changed_users.extend(differing(&kept.passwords, &given_up.passwords));
         }
     }
 }
 
 fn only_in(own: &Checksums, other: &Checksums) -> impl Iterator<Item = String> {
-    own.keys()
-        .filter(|name| !other.contains_key(name))
-        .map(KeyName::to_string)
+    own.keys().filter(|name| !other.contains_key(name)).map(KeyName::to_string)
 }
 
 fn differing(own: &Checksums, other: &Checksums) -> impl Iterator<Item = String> {

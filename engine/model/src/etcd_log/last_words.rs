@@ -12,10 +12,8 @@ pub fn last_words(log: &str) -> Option<String> {
     let lines = since_requested_restart(&lines).unwrap_or(&lines);
     let fatal = lines.iter().rev().find_map(|line| fatal_message(line));
     let found = fatal.or_else(|| {
-        let mut lines = lines
-            .iter()
-            .rev()
-            .filter(|line| !line.is_empty() && !is_from_systemd(line));
+        let mut lines =
+            lines.iter().rev().filter(|line| !line.is_empty() && !is_from_systemd(line));
         let mut last = lines.next()?;
         // Parsers print their message, the faulty line, and a marker below it.
         if last.chars().all(|c| c == '^' || c == '~') {
@@ -33,9 +31,7 @@ pub fn last_words(log: &str) -> Option<String> {
 /// What a service logged before someone restarted it doesn't explain why that start failed. systemd
 /// logs no `Stopping` when it restarts a crashed service by itself.
 fn since_requested_restart<'a>(lines: &'a [&'a str]) -> Option<&'a [&'a str]> {
-    let stop = lines
-        .iter()
-        .rposition(|line| line.starts_with("Stopping "))?;
+    let stop = lines.iter().rposition(|line| line.starts_with("Stopping "))?;
     let start = lines[stop..]
         .iter()
         .position(|line| line.starts_with("Starting ") || line.starts_with("Started "))?;
@@ -50,15 +46,11 @@ pub fn fatal_message(line: &str) -> Option<String> {
     }
     // 3.4 writes `2026-12-18 05:50:00.123456 C | etcdmain: MESSAGE` by default.
     let critical = line.split_once(" C | ").map(|(_, message)| message);
-    critical
-        .or_else(|| line.strip_prefix("panic: "))
-        .map(str::to_owned)
+    critical.or_else(|| line.strip_prefix("panic: ")).map(str::to_owned)
 }
 
 pub fn json(line: &str) -> Option<Value> {
-    line.starts_with('{')
-        .then(|| serde_json::from_str(line).ok())
-        .flatten()
+    line.starts_with('{').then(|| serde_json::from_str(line).ok()).flatten()
 }
 
 pub fn message(entry: &Value) -> Option<String> {
@@ -71,14 +63,8 @@ pub fn message(entry: &Value) -> Option<String> {
 }
 
 fn is_from_systemd(line: &str) -> bool {
-    let starts = [
-        "Starting ",
-        "Started ",
-        "Finished ",
-        "Stopping ",
-        "Stopped ",
-        "Failed to start ",
-    ];
+    let starts =
+        ["Starting ", "Started ", "Finished ", "Stopping ", "Stopped ", "Failed to start "];
     line.contains(".service: ") || starts.iter().any(|start| line.starts_with(start))
 }
 
@@ -111,24 +97,12 @@ main.main()"#,
                 r#"{"level":"warn","msg":"failed to verify flags","error":"--name is empty"}"#,
                 Some("failed to verify flags: --name is empty"),
             ),
-            (
-                "flag provided but not defined: -nme",
-                Some("flag provided but not defined: -nme"),
-            ),
+            ("flag provided but not defined: -nme", Some("flag provided but not defined: -nme")),
             (r#"{"level":"info","msg":"serving client traffic"}"#, None),
-            (
-                "sudoers:1:5: syntax error\nann ALL\n    ^~~",
-                Some("sudoers:1:5: syntax error"),
-            ),
+            ("sudoers:1:5: syntax error\nann ALL\n    ^~~", Some("sudoers:1:5: syntax error")),
             ("panic: old\nStopping etcd...\nbye\nStarting etcd...", None),
-            (
-                "panic: old\nStopping etcd...\nStarting etcd...\nnew",
-                Some("new"),
-            ),
-            (
-                "panic: bad page\nStopped etcd.\nStarting etcd...",
-                Some("bad page"),
-            ),
+            ("panic: old\nStopping etcd...\nStarting etcd...\nnew", Some("new")),
+            ("panic: bad page\nStopped etcd.\nStarting etcd...", Some("bad page")),
             ("", None),
         ];
         for (log, expected) in cases {

@@ -64,10 +64,7 @@ pub const FAULTS: &[(&str, Fault)] = &[
     ("file already locked", Fault::DataLocked),
     ("permanently removed from the cluster", Fault::Removed),
     ("cluster ID mismatch", Fault::OtherCluster),
-    (
-        "raft log corrupted, truncated, or lost",
-        Fault::OutdatedData,
-    ),
+    ("raft log corrupted, truncated, or lost", Fault::OutdatedData),
     ("has already been bootstrapped", Fault::NoData),
     ("found data inconsistency with peers", Fault::DataDiffers),
     ("crc mismatch", Fault::DamagedLog),
@@ -77,15 +74,9 @@ pub const FAULTS: &[(&str, Fault)] = &[
     ("failed to open WAL", Fault::DamagedLog),
     ("read wal error", Fault::DamagedLog),
     ("open wal error", Fault::DamagedLog),
-    (
-        "recovering backend from snapshot error",
-        Fault::DamagedDatabase,
-    ),
+    ("recovering backend from snapshot error", Fault::DamagedDatabase),
     ("failed to open database", Fault::DamagedDatabase),
-    (
-        "failed to find database snapshot file",
-        Fault::DamagedDatabase,
-    ),
+    ("failed to find database snapshot file", Fault::DamagedDatabase),
     ("failed to recover v3 backend", Fault::DamagedDatabase),
     ("failed to get all reachable pages", Fault::DamagedDatabase),
     ("assertion failed: Page expected", Fault::DamagedDatabase),
@@ -138,13 +129,8 @@ pub fn fault_in(line: &str) -> Option<Fault> {
 
 /// After these lines, earlier trouble is over.
 pub const SOUND: [&str; 2] = ["ready to serve client requests", SIGNAL];
-const FATAL: [&str; 5] = [
-    "\"level\":\"fatal\"",
-    "\"level\":\"panic\"",
-    "panic: ",
-    "fatal error: ",
-    " C | ",
-];
+const FATAL: [&str; 5] =
+    ["\"level\":\"fatal\"", "\"level\":\"panic\"", "panic: ", "fatal error: ", " C | "];
 pub const SIGNAL: &str = "received signal; shutting down";
 /// etcd repeats these from its start until it has had a leader.
 pub const NEVER_SERVED: [&str; 2] = ["publish error", "failed to publish local member"];
@@ -164,19 +150,14 @@ pub fn sync_duration(line: &str) -> Option<String> {
 /// A line of the log is worth sending if it has one of these texts.
 pub fn log_patterns() -> impl Iterator<Item = &'static str> {
     let faults = FAULTS.iter().map(|(pattern, _)| *pattern);
-    faults
-        .chain(SOUND)
-        .chain(FATAL)
-        .chain([ELECTION, SLOW_SYNC])
+    faults.chain(SOUND).chain(FATAL).chain([ELECTION, SLOW_SYNC])
 }
 
 /// Where to read a member's log: `stderr`, `stdout`, or the path of a file. The journal counts as `stderr`,
 /// and a file only if the log goes nowhere else.
 pub fn log_output(settings: &Settings) -> &str {
     // etcd 3.4 also takes the older flag.
-    let named = ["log-outputs", "log-output"]
-        .into_iter()
-        .flat_map(|flag| settings.list(flag));
+    let named = ["log-outputs", "log-output"].into_iter().flat_map(|flag| settings.list(flag));
     let mut file = None;
     for output in named {
         match output {
@@ -197,12 +178,13 @@ pub fn hides_warnings(settings: &Settings) -> bool {
 impl LogLine {
     /// Without the other fields of etcd's JSON, and without requests, which may quote keys.
     pub fn message(&self) -> String {
-        let text = json(&self.text)
-            .and_then(|entry| message(&entry))
-            .unwrap_or_else(|| match self.text.split_once("request \"") {
-                Some((before, _)) => format!("{before}request ..."),
-                None => self.text.clone(),
-            });
+        let text = json(&self.text).and_then(|entry| message(&entry)).unwrap_or_else(|| match self
+            .text
+            .split_once("request \"")
+        {
+            Some((before, _)) => format!("{before}request ..."),
+            None => self.text.clone(),
+        });
         text.chars().take(400).collect()
     }
 }

@@ -11,10 +11,7 @@ use crate::view::View;
 pub(super) fn granted(members: &[HostName], view: &View) -> Verdict {
     let denial = |host| match view.cluster.members.get(host)? {
         MemberProbe::Serving(status) => status.denied.as_ref(),
-        MemberProbe::Silent {
-            cause: SilentCause::Denied,
-            detail,
-        } => Some(detail),
+        MemberProbe::Silent { cause: SilentCause::Denied, detail } => Some(detail),
         MemberProbe::Silent { .. } => None,
     };
     let mut denials = members.iter().filter_map(|h| Some((h, denial(h)?)));

@@ -38,16 +38,8 @@ pub fn certificates<'a>(
         let ends = view.facts(host).map(|facts| &facts.certificate_ends);
         for (kind, path) in files.unwrap_or_default() {
             let in_file = ends.and_then(|ends| ends.get(&path).copied());
-            let end = if kind == "server" {
-                served.or(in_file)
-            } else {
-                in_file
-            };
-            found.extend(end.map(|not_after| Certificate {
-                host: Some(host),
-                kind,
-                not_after,
-            }));
+            let end = if kind == "server" { served.or(in_file) } else { in_file };
+            found.extend(end.map(|not_after| Certificate { host: Some(host), kind, not_after }));
         }
     }
     found.extend(view.client_not_after.map(|not_after| Certificate {
@@ -60,21 +52,13 @@ pub fn certificates<'a>(
 
 /// Members that are down show neither of these problems until they have started.
 pub(super) fn usable(members: &[HostName], view: &View) -> Verdict {
-    if let Some(why) = members
-        .iter()
-        .find_map(|host| lacks_certificates(view, host))
-    {
+    if let Some(why) = members.iter().find_map(|host| lacks_certificates(view, host)) {
         let observed = format!("the members couldn't be checked after their start: {why}");
         let is_lost = |path: &str| {
-            let mut files = members
-                .iter()
-                .filter_map(|host| view.facts(host)?.files.get(path));
+            let mut files = members.iter().filter_map(|host| view.facts(host)?.files.get(path));
             files.any(|file| file.kind == FileKind::Absent)
         };
-        let mut saved = view
-            .snapshots
-            .values()
-            .flat_map(SnapshotFacts::kubernetes_keys);
+        let mut saved = view.snapshots.values().flat_map(SnapshotFacts::kubernetes_keys);
         if saved.any(|(path, _)| is_lost(path)) {
             return violated_help(observed, how_to_put_keys_back());
         }
@@ -105,11 +89,7 @@ pub fn expiry(certificates: &[Certificate<'_>], now: i64) -> Vec<String> {
     }
     let mut groups: BTreeMap<ExpiryGroup<'_>, Vec<String>> = BTreeMap::new();
     for ((day, is_expired, host), kinds) in by_host {
-        let group = ExpiryGroup {
-            day,
-            is_expired,
-            kinds,
-        };
+        let group = ExpiryGroup { day, is_expired, kinds };
         let hosts = groups.entry(group).or_default();
         hosts.extend(host.map(|host| format!("`{host}`")));
     }
@@ -160,10 +140,7 @@ fn expiring<'a>(members: &'a [HostName], within_s: u64, view: &View) -> Vec<Cert
 
 /// Certificates that other members don't accept are as useless as expired ones.
 fn refused(members: &[HostName], view: &View) -> Vec<String> {
-    let all = view
-        .refused_certificates
-        .iter()
-        .filter(|refused| members.contains(&refused.owner));
+    let all = view.refused_certificates.iter().filter(|refused| members.contains(&refused.owner));
     let texts =
         all.map(|refused| format!("{} of `{}` {}", refused.file, refused.owner, refused.why));
     BTreeSet::from_iter(texts).into_iter().collect()
@@ -177,10 +154,8 @@ pub(super) fn valid(members: &[HostName], within_s: u64, view: &View) -> Verdict
     results.extend(refused(members, view).into_iter().map(CheckResult::Failed));
     let known = certificates(members, view);
     let unknown = members.iter().filter(|host| {
-        let uses_tls = view
-            .specs
-            .get(host)
-            .is_some_and(|spec| !spec.certificate_files().is_empty());
+        let uses_tls =
+            view.specs.get(host).is_some_and(|spec| !spec.certificate_files().is_empty());
         uses_tls && serving(host, view).is_none() && !known.iter().any(|c| c.host == Some(host))
     });
     results.extend(unknown.map(|host| match view.facts(host) {
@@ -238,10 +213,7 @@ fn is_left_to_other_tool(status: &MemberStatus) -> bool {
 }
 
 fn check_served(host: &HostName, status: &MemberStatus, view: &View) -> CheckResult {
-    let is_plain = view
-        .specs
-        .get(host)
-        .is_some_and(|s| s.scheme == Scheme::Http);
+    let is_plain = view.specs.get(host).is_some_and(|s| s.scheme == Scheme::Http);
     match (&status.certificate_serial, &status.certificate_issued) {
         _ if !status.missing_names.is_empty() => CheckResult::Failed(format!(
             "the certificate of `{host}` lacks {}, from `etcd_cert_names`",

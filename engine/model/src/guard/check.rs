@@ -19,10 +19,7 @@ pub(super) enum CheckResult {
 impl CheckResult {
     /// Unknown, without a clear fix.
     pub(super) fn unknown(why: impl Into<String>) -> Self {
-        CheckResult::Unknown {
-            why: why.into(),
-            help: None,
-        }
+        CheckResult::Unknown { why: why.into(), help: None }
     }
 }
 
@@ -53,23 +50,15 @@ pub(super) fn combine(results: Vec<CheckResult>, all: &str) -> Verdict {
 }
 
 pub(super) fn holds(observed: impl Into<String>) -> Verdict {
-    Verdict::Holds {
-        observed: observed.into(),
-    }
+    Verdict::Holds { observed: observed.into() }
 }
 
 pub(super) fn violated(observed: impl Into<String>) -> Verdict {
-    Verdict::Violated {
-        observed: observed.into(),
-        help: None,
-    }
+    Verdict::Violated { observed: observed.into(), help: None }
 }
 
 pub(super) fn violated_help(observed: impl Into<String>, help: impl Into<String>) -> Verdict {
-    Verdict::Violated {
-        observed: observed.into(),
-        help: Some(help.into()),
-    }
+    Verdict::Violated { observed: observed.into(), help: Some(help.into()) }
 }
 
 pub(super) fn unknown(why: impl Into<String>) -> Verdict {
@@ -77,10 +66,7 @@ pub(super) fn unknown(why: impl Into<String>) -> Verdict {
 }
 
 pub(super) fn unknown_help(why: impl Into<String>, help: Option<&str>) -> Verdict {
-    Verdict::Unknown {
-        why: why.into(),
-        help: help.map(str::to_owned),
-    }
+    Verdict::Unknown { why: why.into(), help: help.map(str::to_owned) }
 }
 
 /// Why there are no facts about a host.
@@ -96,11 +82,7 @@ pub(crate) fn why_unknown(host: &HostName, view: &View) -> String {
 pub(crate) fn list(items: &[String]) -> String {
     const SHOWN: usize = 5;
     if items.len() > SHOWN {
-        format!(
-            "{}; and {} more",
-            items[..SHOWN].join("; "),
-            items.len() - SHOWN
-        )
+        format!("{}; and {} more", items[..SHOWN].join("; "), items.len() - SHOWN)
     } else {
         items.join("; ")
     }

@@ -46,10 +46,7 @@ pub(super) fn readable(members: &[HostName], view: &View) -> Verdict {
 }
 
 fn check_readable(host: &HostName, view: &View) -> CheckResult {
-    if let Some(path) = view
-        .specs
-        .get(host)
-        .and_then(|spec| spec.data_copy.as_ref())
+    if let Some(path) = view.specs.get(host).and_then(|spec| spec.data_copy.as_ref())
         && view.facts(host).is_some()
         && view.recovery_data(host).is_none()
     {
@@ -85,11 +82,8 @@ pub(super) fn furthest_ahead(members: &[HostName], chosen: &[HostName], view: &V
                 true => "all that respond",
                 false => "all that could be read",
             };
-            let mut text = format!(
-                "{} is at {}, the newest of {others}",
-                own.source,
-                own.position()
-            );
+            let mut text =
+                format!("{} is at {}, the newest of {others}", own.source, own.position());
             for other in uncompared(view, own) {
                 text +=
                     &format!("; its older keys couldn't be compared with the keys of `{other}`");
@@ -100,9 +94,7 @@ pub(super) fn furthest_ahead(members: &[HostName], chosen: &[HostName], view: &V
             let is_complete =
                 |data: &DataCopy<'_>| view.held_copies().all(|other| data.replaces(&other));
             let better = newest_data(view, members).into_iter().find(is_complete);
-            let help = better
-                .map(|data| format!("choose {}", data.source))
-                .or(help);
+            let help = better.map(|data| format!("choose {}", data.source)).or(help);
             Verdict::Violated { observed, help }
         }
         unknown @ Verdict::Unknown { .. } => unknown,

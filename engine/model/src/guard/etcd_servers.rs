@@ -33,16 +33,10 @@ pub(super) fn matching(apis: &[HostName], view: &View) -> Verdict {
     if let Some(several) = several_clusters(view) {
         return several;
     }
-    let mut voters: Vec<Voter<'_>> = members
-        .iter()
-        .filter(|m| !m.is_learner)
-        .map(|m| voter(m, view))
-        .collect();
+    let mut voters: Vec<Voter<'_>> =
+        members.iter().filter(|m| !m.is_learner).map(|m| voter(m, view)).collect();
     if let Some(voter) = voters.iter().find(|v| v.urls.is_empty()) {
-        return unknown(format!(
-            "{} reports no client URL yet",
-            member_text(voter.member, None)
-        ));
+        return unknown(format!("{} reports no client URL yet", member_text(voter.member, None)));
     }
     voters.sort_by(|a, b| a.member.name.cmp(&b.member.name));
     let (mut results, mut lines, mut stacked) = (Vec::new(), Vec::new(), 0);
@@ -58,19 +52,15 @@ pub(super) fn matching(apis: &[HostName], view: &View) -> Verdict {
         stacked += usize::from(matched.is_stacked(host, &voters));
         let result = matched.check(host, &voters, view);
         if matches!(result, CheckResult::Failed(_)) {
-            lines.push([
-                host.to_string(),
-                source.to_owned(),
-                matched.correct_flag(&voters),
-            ]);
+            lines.push([host.to_string(), source.to_owned(), matched.correct_flag(&voters)]);
         }
         results.push(result);
     }
     let all = format!("API servers name the {} voters", voters.len());
     match combine(results, &all) {
-        Verdict::Holds { observed } if stacked > 0 => holds(format!(
-            "{observed}, {stacked} of them only the voter on their own host"
-        )),
+        Verdict::Holds { observed } if stacked > 0 => {
+            holds(format!("{observed}, {stacked} of them only the voter on their own host"))
+        }
         Verdict::Violated { observed, .. } => {
             let header = ["host", "in", "flag to set"];
             violated(format!("{observed}\n{}", table(header, &lines)))
@@ -90,9 +80,7 @@ pub fn stranded_api_servers(leaving: &[&HostName], view: &View) -> BTreeSet<Host
             return false;
         };
         let is_among = |endpoint: &str, voters: &[Voter<'_>]| {
-            voters
-                .iter()
-                .any(|voter| reaches(endpoint, voter, api, view))
+            voters.iter().any(|voter| reaches(endpoint, voter, api, view))
         };
         let is_useless = |endpoint: &String| {
             is_among(endpoint, &going)
@@ -110,11 +98,7 @@ fn voter<'a>(member: &'a Member, view: &'a View) -> Voter<'a> {
     if urls.is_empty() {
         urls.extend(spec.map(MemberSpec::client_url));
     }
-    Voter {
-        member,
-        host: spec.map(|s| &s.host),
-        urls,
-    }
+    Voter { member, host: spec.map(|s| &s.host), urls }
 }
 
 /// An API server's endpoints, after the file or unit that they are in, or why they are unknown.
@@ -127,9 +111,7 @@ fn configured_endpoints<'a>(
     };
     match &facts.api_server {
         None => Err(format!("the API server of `{host}` wasn't checked")),
-        Some(EtcdServers {
-            source, endpoints, ..
-        }) => match endpoints {
+        Some(EtcdServers { source, endpoints, .. }) => match endpoints {
             Ok(endpoints) => Ok((source, endpoints)),
             Err(why) => Err(format!("{source} of `{host}`: {why}")),
         },
@@ -175,8 +157,7 @@ impl MatchedEndpoints {
     fn missing<'v>(&self, voters: &'v [Voter<'v>]) -> impl Iterator<Item = &'v Voter<'v>> {
         let matched: Vec<usize> = self.correct.iter().map(|(index, _)| *index).collect();
         let all = voters.iter().enumerate();
-        all.filter(move |(index, _)| !matched.contains(index))
-            .map(|(_, voter)| voter)
+        all.filter(move |(index, _)| !matched.contains(index)).map(|(_, voter)| voter)
     }
 
     /// kubeadm's stacked topology: each API server uses only the member on its own host.

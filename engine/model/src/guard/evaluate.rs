@@ -31,10 +31,9 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::QuorumSafe { members, stopping } => {
             members::quorum_safe(members, stopping, &view.without_strays(stopping))
         }
-        Guard::QuorumLost {
-            members,
-            ignores_unlisted,
-        } => members::quorum_lost(members, *ignores_unlisted, view),
+        Guard::QuorumLost { members, ignores_unlisted } => {
+            members::quorum_lost(members, *ignores_unlisted, view)
+        }
         Guard::OldVotersStopped { members } => old_voters::stopped(members, view),
         Guard::SnapshotVerified { path, sha256 } => {
             snapshot_verified(path, sha256.as_deref(), view)
@@ -46,11 +45,9 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::SnapshotWithinQuota { snapshot, quotas } => {
             snapshot_content::within_quota(snapshot, quotas, view)
         }
-        Guard::SnapshotGrantsAccess {
-            path,
-            accepts_certificates,
-            ..
-        } => snapshot_content::grants_access(path, *accepts_certificates, view),
+        Guard::SnapshotGrantsAccess { path, accepts_certificates, .. } => {
+            snapshot_content::grants_access(path, *accepts_certificates, view)
+        }
         Guard::OneCluster { .. } => snapshot_owner::one_cluster(view),
         Guard::DiskFree { hosts, bytes, path } => disk::free(hosts, *bytes, path.as_deref(), view),
         Guard::RoomToDefragment { members } => disk::room_to_defragment(members, view),
@@ -121,9 +118,9 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         }
         Guard::DataFits { members, version } => version_change::data_fits(members, version, view),
         Guard::FitsSize { members, size } => sizing::fits(members, *size, view),
-        Guard::FsyncWithin {
-            members, limit_ms, ..
-        } => sizing::fsync_within(members, *limit_ms, view),
+        Guard::FsyncWithin { members, limit_ms, .. } => {
+            sizing::fsync_within(members, *limit_ms, view)
+        }
         Guard::RevisionBumps { watchers, bump, .. } => revision_bumps(watchers, *bump),
         Guard::LatencyFits { members } => network::latency_fits(members, view),
         Guard::PeersReachable { members } => network::peers_reachable(members, view),
@@ -181,9 +178,7 @@ fn reachable(hosts: &[HostName], view: &View) -> Verdict {
             None => CheckResult::unknown(why_unknown(host, view)),
         })
         .collect();
-    let mut errors = hosts
-        .iter()
-        .filter_map(|host| view.hosts.get(host)?.as_ref().err());
+    let mut errors = hosts.iter().filter_map(|host| view.hosts.get(host)?.as_ref().err());
     match (combine(results, "hosts respond"), errors.next()) {
         (Verdict::Violated { observed, .. }, Some(error)) => violated_help(observed, error.help()),
         (verdict, _) => verdict,
@@ -201,10 +196,9 @@ fn snapshot_verified(path: &str, sha256: Option<&str>, view: &View) -> Verdict {
         );
     }
     match sha256 {
-        Some(expected) if !found.has_sha256(expected) => violated(format!(
-            "SHA-256 of `{path}` is {}, expected {expected}",
-            found.sha256
-        )),
+        Some(expected) if !found.has_sha256(expected) => {
+            violated(format!("SHA-256 of `{path}` is {}, expected {expected}", found.sha256))
+        }
         _ => holds(format!(
             "revision {}, {}, hash {:08x}, SHA-256 {}",
             found.current_revision(),
@@ -292,20 +286,13 @@ fn revision_bumps(watchers: &[HostName], bump: i64) -> Verdict {
 
 /// Major and minor version; 0 for missing parts.
 fn minor_version(text: &str) -> (u32, u32) {
-    let mut parts = text
-        .trim_start_matches('v')
-        .split('.')
-        .map(|p| p.parse().unwrap_or(0));
+    let mut parts = text.trim_start_matches('v').split('.').map(|p| p.parse().unwrap_or(0));
     (parts.next().unwrap_or(0), parts.next().unwrap_or(0))
 }
 
 fn stopped(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
     let host = &spec.host;
-    if facts
-        .services
-        .get(&spec.unit)
-        .is_some_and(ServiceFacts::is_running)
-    {
+    if facts.services.get(&spec.unit).is_some_and(ServiceFacts::is_running) {
         let of_service = || match spec.platform() {
             Platform::Pod => format!("the kubelet may still run the pod `{host}`"),
             Platform::Host | Platform::Container => {
@@ -349,11 +336,7 @@ fn stopped(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
 }
 
 fn process_name(command: &str) -> String {
-    if command.is_empty() {
-        "a process".to_owned()
-    } else {
-        format!("`{command}`")
-    }
+    if command.is_empty() { "a process".to_owned() } else { format!("`{command}`") }
 }
 
 fn data_dir_empty(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
@@ -451,9 +434,7 @@ fn tools_present(members: &[HostName], tools: &[String], view: &View) -> Verdict
             "without a supported package manager, set `etcd_install=archive` and `etcd_archive`";
         return violated_help(observed, help);
     }
-    let needs_server = tools
-        .iter()
-        .any(|tool| tool.rsplit('/').next() == Some("etcd"));
+    let needs_server = tools.iter().any(|tool| tool.rsplit('/').next() == Some("etcd"));
     if needs_server && let Some(blank) = members.iter().find(|host| lacks_source(view, host)) {
         return violated_help(observed, how_to_install(view, blank));
     }
@@ -461,37 +442,29 @@ fn tools_present(members: &[HostName], tools: &[String], view: &View) -> Verdict
         let help = "install it there, or set `etcd_bin_dir` to the directory that has it";
         return image_tools::explain(violated_help(observed, help), members, view);
     }
-    violated_help(
-        observed,
-        format!("install it in one of {}", PATH_DIRS.join(", ")),
-    )
+    violated_help(observed, format!("install it in one of {}", PATH_DIRS.join(", ")))
 }
 
 fn clocks_agree(hosts: &[HostName], view: &View) -> Verdict {
     let mut offsets = Vec::new();
     let mut results = Vec::new();
     for host in hosts {
-        results.push(
-            match view.facts(host).filter(|_| !view.is_read_in_run(host)) {
-                None => CheckResult::unknown(why_unknown(host, view)),
-                Some(facts) if facts.clock_offset_ms.abs() > CLOCK_LIMIT_MS => {
-                    CheckResult::Failed(format!(
-                        "the clock of `{host}` is {} ms off the control node's",
-                        facts.clock_offset_ms
-                    ))
-                }
-                Some(facts) => {
-                    offsets.push(facts.clock_offset_ms);
-                    CheckResult::Passed
-                }
-            },
-        );
+        results.push(match view.facts(host).filter(|_| !view.is_read_in_run(host)) {
+            None => CheckResult::unknown(why_unknown(host, view)),
+            Some(facts) if facts.clock_offset_ms.abs() > CLOCK_LIMIT_MS => {
+                CheckResult::Failed(format!(
+                    "the clock of `{host}` is {} ms off the control node's",
+                    facts.clock_offset_ms
+                ))
+            }
+            Some(facts) => {
+                offsets.push(facts.clock_offset_ms);
+                CheckResult::Passed
+            }
+        });
     }
-    let spread = offsets
-        .iter()
-        .max()
-        .zip(offsets.iter().min())
-        .map_or(0, |(most, least)| most - least);
+    let spread =
+        offsets.iter().max().zip(offsets.iter().min()).map_or(0, |(most, least)| most - least);
     match combine(results, "clocks agree") {
         Verdict::Holds { .. } if spread > CLOCK_LIMIT_MS => {
             violated(format!("the hosts' clocks are up to {spread} ms apart"))
@@ -502,21 +475,16 @@ fn clocks_agree(hosts: &[HostName], view: &View) -> Verdict {
 }
 
 fn cluster_absent(members: &[HostName], view: &View) -> Verdict {
-    if let Some((host, status)) = members
-        .iter()
-        .find_map(|h| members::serving(h, view).map(|s| (h, s)))
+    if let Some((host, status)) =
+        members.iter().find_map(|h| members::serving(h, view).map(|s| (h, s)))
     {
         return violated_help(
-            format!(
-                "a member of cluster {:x} is running on `{host}`",
-                status.cluster_id
-            ),
+            format!("a member of cluster {:x} is running on `{host}`", status.cluster_id),
             hints::CLUSTER_EXISTS,
         );
     }
-    if let Some((host, (run, path))) = members
-        .iter()
-        .find_map(|h| Some((h, view.moved_by_unfinished_run(h)?)))
+    if let Some((host, (run, path))) =
+        members.iter().find_map(|h| Some((h, view.moved_by_unfinished_run(h)?)))
     {
         return violated_help(
             format!("run {run} has moved the data on `{host}` to {path}, and hasn't finished"),
@@ -533,13 +501,10 @@ fn cluster_absent(members: &[HostName], view: &View) -> Verdict {
             "add the hosts of all members to the inventory; `replace.etcdrb` then rebuilds that member, and `scale-down.etcdrb` removes it",
         );
     }
-    check_each(
-        members,
-        view,
-        "hosts without a member",
-        |spec, facts| match data_dir_empty(spec, facts) {
+    check_each(members, view, "hosts without a member", |spec, facts| {
+        match data_dir_empty(spec, facts) {
             CheckResult::Passed => stopped(spec, facts),
             other => other,
-        },
-    )
+        }
+    })
 }

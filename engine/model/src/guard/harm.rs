@@ -73,9 +73,7 @@ impl Harm {
             ),
             Self::UnreadBackups { why } => unknown_help(
                 format!("the new cluster would be empty, and may have backups: {why}"),
-                Some(&format!(
-                    "make the backup store readable, so that {BACKUPS} works"
-                )),
+                Some(&format!("make the backup store readable, so that {BACKUPS} works")),
             ),
             Self::OpenAccess { evidence } => violated_help(
                 format!("the run {evidence}, so every client could read and write all keys"),

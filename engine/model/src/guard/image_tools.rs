@@ -45,9 +45,5 @@ fn missing_release(host: &HostName, view: &View) -> Option<Release> {
     if has_tools || !matches!(installation.runtime, Runtime::StaticPod(_)) {
         return None;
     }
-    Some(
-        facts
-            .pod_image(&installation.spec.unit)
-            .and_then(image_version),
-    )
+    Some(facts.pod_image(&installation.spec.unit).and_then(image_version))
 }

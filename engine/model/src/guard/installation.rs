@@ -58,12 +58,7 @@ pub(super) fn matches(members: &[HostName], installs: &[HostName], view: &View) 
             if !variables.contains(&name) {
                 variables.push(name);
             }
-            rows.push([
-                host.to_string(),
-                name.to_owned(),
-                difference.inventory,
-                difference.host,
-            ]);
+            rows.push([host.to_string(), name.to_owned(), difference.inventory, difference.host]);
         }
     }
     if !broken.is_empty() {
@@ -101,10 +96,7 @@ fn broken_unit(installation: &Installation<'_>) -> Option<String> {
 fn unsupported(installation: &Installation<'_>) -> Option<(String, String)> {
     Some(match installation.runtime {
         Runtime::Container(found) if installation.facts.user != "root" => (
-            format!(
-                "runs in the container {}, which only root can change",
-                found.container.name
-            ),
+            format!("runs in the container {}, which only root can change", found.container.name),
             BECOME_HELP.to_owned(),
         ),
         Runtime::Unit | Runtime::Process | Runtime::Container(_) | Runtime::Pod(_) => return None,
@@ -117,10 +109,9 @@ fn unsupported(installation: &Installation<'_>) -> Option<(String, String)> {
             (format!("runs {launcher}"), OTHER_TOOL.to_owned())
         }
         Runtime::Unmanaged(launcher) => (format!("runs {launcher}"), CONTAINER.to_owned()),
-        Runtime::Embedded(distribution) => (
-            format!("belongs to {}", distribution.name()),
-            own_commands(distribution),
-        ),
+        Runtime::Embedded(distribution) => {
+            (format!("belongs to {}", distribution.name()), own_commands(distribution))
+        }
     })
 }
 
@@ -199,10 +190,7 @@ pub(super) fn foreign_files(files: &[ReplacedFile], view: &View) -> Verdict {
         if found.ours && !found.edited || found.kind == FileKind::Absent {
             continue;
         }
-        if view
-            .facts(host)
-            .is_some_and(|facts| facts.is_unused_default(path))
-        {
+        if view.facts(host).is_some_and(|facts| facts.is_unused_default(path)) {
             exception = ", except for a package's unchanged configuration file";
             continue;
         }
@@ -225,17 +213,12 @@ pub(super) fn foreign_files(files: &[ReplacedFile], view: &View) -> Verdict {
         }
     }
     if rows.is_empty() {
-        return holds(format!(
-            "runbook wrote every file that is replaced{exception}"
-        ));
+        return holds(format!("runbook wrote every file that is replaced{exception}"));
     }
     let names: Vec<_> = paths.iter().map(|path| format!("`{path}`")).collect();
     let table = table(["host", "file", "line that would be lost"], &rows);
     violated_help(
-        format!(
-            "runbook didn't write the current content of {}\n{table}",
-            names.join(", ")
-        ),
+        format!("runbook didn't write the current content of {}\n{table}", names.join(", ")),
         "keep the file as it is, or replace it and keep a copy next to it: `--override replace-files`",
     )
 }
@@ -244,10 +227,7 @@ fn different(rows: &[[String; 4]], variables: &[&str]) -> Verdict {
     let named: Vec<_> = variables.iter().filter(|v| **v != "-").collect();
     let text = |what: &str| {
         let header = ["host", "variable", "inventory", "host has"];
-        format!(
-            "etcd isn't installed as the inventory says: {what}\n{}",
-            table(header, rows)
-        )
+        format!("etcd isn't installed as the inventory says: {what}\n{}", table(header, rows))
     };
     if named.len() < variables.len() {
         // Setting a variable wouldn't help.

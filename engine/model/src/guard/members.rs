@@ -22,14 +22,12 @@ pub(super) fn serving<'a>(host: &HostName, view: &'a View) -> Option<&'a MemberS
 /// Why a member didn't answer. It counts as down only if its host shows that.
 pub(super) fn silent(host: &HostName, view: &View) -> CheckResult {
     match view.cluster.members.get(host) {
-        Some(MemberProbe::Silent {
-            cause: SilentCause::Down,
-            detail,
-        }) => CheckResult::Failed(format!("`{host}` is down: {detail}")),
-        Some(MemberProbe::Silent {
-            cause: SilentCause::Elsewhere,
-            detail,
-        }) => CheckResult::unknown(format!("`{host}`: {detail}")),
+        Some(MemberProbe::Silent { cause: SilentCause::Down, detail }) => {
+            CheckResult::Failed(format!("`{host}` is down: {detail}"))
+        }
+        Some(MemberProbe::Silent { cause: SilentCause::Elsewhere, detail }) => {
+            CheckResult::unknown(format!("`{host}`: {detail}"))
+        }
         Some(MemberProbe::Silent { cause, detail }) => CheckResult::Unknown {
             why: format!("`{host}` couldn't be queried: {detail}"),
             help: cause.help(),
@@ -45,10 +43,9 @@ fn count(quorum: Quorum) -> String {
 /// For a member that answers, but leaves something out. `what`: `... returned no hash`.
 fn incomplete(what: &str, status: &MemberStatus) -> CheckResult {
     match &status.denied {
-        Some(why) => CheckResult::Unknown {
-            why: format!("{what}: {why}"),
-            help: SilentCause::Denied.help(),
-        },
+        Some(why) => {
+            CheckResult::Unknown { why: format!("{what}: {why}"), help: SilentCause::Denied.help() }
+        }
         None => CheckResult::unknown(what),
     }
 }
@@ -71,11 +68,7 @@ pub fn alarm_text(alarm: &Alarm, view: &View) -> String {
 }
 
 fn cluster_ids(members: &[HostName], view: &View) -> BTreeSet<u64> {
-    members
-        .iter()
-        .filter_map(|h| serving(h, view))
-        .map(|s| s.cluster_id)
-        .collect()
+    members.iter().filter_map(|h| serving(h, view)).map(|s| s.cluster_id).collect()
 }
 
 /// A program on this machine may stop any one member, so `here` counts as a healthy voter.
@@ -92,11 +85,7 @@ pub(super) fn quorum_safe(members: &[HostName], stopping: &[HostName], view: &Vi
         return holds(format!("{}, {} may stop", count(seen), seen.can_lose()));
     }
     let name = |host: &HostName| {
-        if host.is_here() {
-            "a member".to_owned()
-        } else {
-            format!("`{host}`")
-        }
+        if host.is_here() { "a member".to_owned() } else { format!("`{host}`") }
     };
     let names: Vec<_> = stopping.iter().map(name).collect();
     if seen.healthy + seen.unknown >= quorum(seen.voters) + lost {
@@ -107,30 +96,16 @@ pub(super) fn quorum_safe(members: &[HostName], stopping: &[HostName], view: &Vi
         );
     }
     if seen.is_lost() {
-        return violated_help(
-            format!("quorum is already lost: {}", count(seen)),
-            hints::REPAIR,
-        );
+        return violated_help(format!("quorum is already lost: {}", count(seen)), hints::REPAIR);
     }
-    let risk = format!(
-        "{}: stopping {} would lose quorum",
-        count(seen),
-        names.join(", ")
-    );
+    let risk = format!("{}: stopping {} would lose quorum", count(seen), names.join(", "));
     if !view.votes.voteless.is_empty() {
         return violated_help(
             format!("{risk}, because not every listed voter has a vote"),
             hints::REPAIR,
         );
     }
-    violated_help(
-        risk,
-        if seen.voters == 1 {
-            hints::SINGLE_MEMBER
-        } else {
-            hints::REPAIR
-        },
-    )
+    violated_help(risk, if seen.voters == 1 { hints::SINGLE_MEMBER } else { hints::REPAIR })
 }
 
 /// Unreachable isn't down: a member counts as lost only if its host shows it. Having no leader isn't
@@ -155,9 +130,7 @@ pub(super) fn quorum_lost(members: &[HostName], ignores_unlisted: bool, view: &V
     // A single member that can be dialed is enough for the others to connect.
     if strangers.is_empty()
         && undecided.is_empty()
-        && electing
-            .iter()
-            .all(|host| outdated_peer_url(view, host).is_some())
+        && electing.iter().all(|host| outdated_peer_url(view, host).is_some())
     {
         electing.clear();
     }
@@ -182,15 +155,8 @@ pub(super) fn quorum_lost(members: &[HostName], ignores_unlisted: bool, view: &V
         _ => None,
     };
     let mut reasons: Vec<_> = undecided.iter().filter_map(|host| reason(host)).collect();
-    reasons.extend(
-        strangers
-            .iter()
-            .map(|m| format!("{m} is on none of the given hosts")),
-    );
-    let undecided: Vec<_> = undecided
-        .into_iter()
-        .filter(|host| reason(host).is_none())
-        .collect();
+    reasons.extend(strangers.iter().map(|m| format!("{m} is on none of the given hosts")));
+    let undecided: Vec<_> = undecided.into_iter().filter(|host| reason(host).is_none()).collect();
     let mut why = count(seen);
     if !reasons.is_empty() {
         why += &format!("; {}", list(&reasons));
@@ -201,11 +167,7 @@ pub(super) fn quorum_lost(members: &[HostName], ignores_unlisted: bool, view: &V
     }
     if !electing.is_empty() {
         let hosts = names(&electing);
-        let joiner = if undecided.is_empty() {
-            ", but"
-        } else {
-            "; and"
-        };
+        let joiner = if undecided.is_empty() { ", but" } else { "; and" };
         why += &format!("{joiner} {hosts} may elect a leader as soon as they reach each other");
     }
     unknown_help(why, voters::query_help(view))
@@ -232,11 +194,8 @@ pub(super) fn healthy(members: &[HostName], view: &View) -> Verdict {
     {
         return verdict;
     }
-    let leaders: BTreeSet<_> = members
-        .iter()
-        .filter_map(|h| serving(h, view))
-        .map(|s| s.leader)
-        .collect();
+    let leaders: BTreeSet<_> =
+        members.iter().filter_map(|h| serving(h, view)).map(|s| s.leader).collect();
     // A host that isn't a member isn't down.
     let unlisted = membership::unlisted(members, view);
     let mut help = unlisted.as_ref().map(|_| hints::MISSING_MEMBERS.to_owned());
@@ -304,11 +263,7 @@ fn member_healthy(
         return CheckResult::Failed(format!("`{host}` reports `{error}`"));
     }
     // etcd doesn't let a learner report the list, so the voters' list counts.
-    let of_voters = || {
-        view.cluster
-            .membership()
-            .filter(|_| view.is_permanent_learner(host))
-    };
+    let of_voters = || view.cluster.membership().filter(|_| view.is_permanent_learner(host));
     let Some(listed) = status.members.as_deref().or_else(of_voters) else {
         return incomplete(&format!("`{host}` doesn't report its member list"), status);
     };
@@ -317,10 +272,8 @@ fn member_healthy(
     {
         return CheckResult::Failed(format!("the member on `{host}` is named `{}`", own.name));
     }
-    let known: BTreeSet<_> = members
-        .iter()
-        .filter_map(|host| expected_name(host, listed, view))
-        .collect();
+    let known: BTreeSet<_> =
+        members.iter().filter_map(|host| expected_name(host, listed, view)).collect();
 
     match listed.iter().find(|m| !known.contains(m.name.as_str())) {
         Some(member) if member.name.is_empty() => {
@@ -388,10 +341,8 @@ pub(super) fn same_hash(members: &[HostName], view: &View) -> Verdict {
     {
         return unknown("the hashes are from different revisions");
     }
-    let by_host: Vec<_> = hashes
-        .iter()
-        .map(|(host, h)| format!("`{host}` {:08x}", h.hash))
-        .collect();
+    let by_host: Vec<_> =
+        hashes.iter().map(|(host, h)| format!("`{host}` {:08x}", h.hash)).collect();
     if hashes.iter().all(|(_, h)| h.hash == first.hash) {
         holds(format!(
             "{} of {} members have hash {:08x} at revision {}{unhashed}",
@@ -401,11 +352,7 @@ pub(super) fn same_hash(members: &[HostName], view: &View) -> Verdict {
             first.revision
         ))
     } else {
-        violated(format!(
-            "hashes differ at revision {}: {}",
-            first.revision,
-            by_host.join(", ")
-        ))
+        violated(format!("hashes differ at revision {}: {}", first.revision, by_host.join(", ")))
     }
 }
 
@@ -425,10 +372,7 @@ pub(super) fn no_alarm(members: &[HostName], view: &View) -> Verdict {
 /// No CORRUPT alarm: that member's data differs, and only replacing it helps.
 pub(super) fn no_corruption(members: &[HostName], view: &View) -> Verdict {
     let statuses: Vec<_> = members.iter().filter_map(|h| serving(h, view)).collect();
-    let corrupt = statuses
-        .iter()
-        .flat_map(|s| &s.alarms)
-        .find(|a| a.kind == "CORRUPT");
+    let corrupt = statuses.iter().flat_map(|s| &s.alarms).find(|a| a.kind == "CORRUPT");
     match corrupt {
         Some(alarm) => violated_help(alarm_text(alarm, view), hints::alarm(&alarm.kind)),
         None if statuses.is_empty() => unknown_help("no member responds", voters::query_help(view)),
@@ -514,11 +458,8 @@ pub(super) fn formed(members: &[HostName], view: &View) -> Verdict {
 }
 
 pub(super) fn any_serving(members: &[HostName], view: &View) -> Verdict {
-    let up: Vec<_> = members
-        .iter()
-        .filter(|h| serving(h, view).is_some())
-        .map(|h| format!("`{h}`"))
-        .collect();
+    let up: Vec<_> =
+        members.iter().filter(|h| serving(h, view).is_some()).map(|h| format!("`{h}`")).collect();
     if up.is_empty() {
         let results = members.iter().map(|h| silent(h, view)).collect();
         match combine(results, "members serve") {
@@ -526,12 +467,7 @@ pub(super) fn any_serving(members: &[HostName], view: &View) -> Verdict {
             other => other,
         }
     } else {
-        holds(format!(
-            "{} of {} answer: {}",
-            up.len(),
-            members.len(),
-            up.join(", ")
-        ))
+        holds(format!("{} of {} answer: {}", up.len(), members.len(), up.join(", ")))
     }
 }
 
@@ -552,9 +488,9 @@ pub(super) fn revision_at_least(members: &[HostName], revision: i64, view: &View
         })
         .collect();
     match combine(results, "members") {
-        Verdict::Holds { .. } => holds(format!(
-            "revision {least} or later on all, {revision} required"
-        )),
+        Verdict::Holds { .. } => {
+            holds(format!("revision {least} or later on all, {revision} required"))
+        }
         other => other,
     }
 }

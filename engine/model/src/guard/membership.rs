@@ -69,10 +69,7 @@ fn unfinished_member(member: &Member, view: &View) -> Option<MemberProblem> {
     } else {
         return None;
     };
-    Some(MemberProblem {
-        what,
-        help: hints::REPAIR.to_owned(),
-    })
+    Some(MemberProblem { what, help: hints::REPAIR.to_owned() })
 }
 
 /// For a member that isn't in the inventory.
@@ -106,20 +103,14 @@ pub(super) fn unlisted(members: &[HostName], view: &View) -> Option<String> {
 }
 
 pub(super) fn no_member_list(view: &View) -> Verdict {
-    unknown_help(
-        "no member reports the member list",
-        voters::query_help(view),
-    )
+    unknown_help("no member reports the member list", voters::query_help(view))
 }
 
 /// Violated if the members belong to different clusters: some may be left over from an old one, as
 /// after a restore without them. Then it is unknown whose member list is the right one.
 pub(super) fn several_clusters(view: &View) -> Option<Verdict> {
-    if let Some(spec) = view
-        .cluster
-        .default_instances()
-        .first()
-        .and_then(|host| view.specs.get(*host))
+    if let Some(spec) =
+        view.cluster.default_instances().first().and_then(|host| view.specs.get(*host))
     {
         return Some(violated_help(
             format!(
@@ -188,10 +179,7 @@ pub(super) fn settled(joining: &[HostName], view: &View) -> Verdict {
         Verdict::Holds { .. } if leaders.len() > 1 => {
             unknown("the members don't agree on a leader yet")
         }
-        Verdict::Violated { observed, .. } => Verdict::Violated {
-            observed,
-            help: first_help,
-        },
+        Verdict::Violated { observed, .. } => Verdict::Violated { observed, help: first_help },
         other => other,
     }
 }
@@ -251,10 +239,7 @@ pub(super) fn removal_safe(leaving: &[HostName], view: &View) -> Verdict {
     let count = |seen| voters::count(seen, "voters are healthy");
     let mut seen = view.quorum();
     if seen.is_lost() {
-        return violated_help(
-            format!("quorum is already lost: {}", count(seen)),
-            hints::REPAIR,
-        );
+        return violated_help(format!("quorum is already lost: {}", count(seen)), hints::REPAIR);
     }
     for host in leaving.iter().filter(|host| host.is_hostless()) {
         let Some(member) = listed_member(host, view) else {
@@ -274,9 +259,7 @@ pub(super) fn removal_safe(leaving: &[HostName], view: &View) -> Verdict {
         seen = Quorum {
             voters: seen.voters - 1,
             healthy: seen.healthy - usize::from(health == MemberHealth::Healthy),
-            unknown: seen
-                .unknown
-                .saturating_sub(usize::from(health == MemberHealth::Unknown)),
+            unknown: seen.unknown.saturating_sub(usize::from(health == MemberHealth::Unknown)),
         };
         if seen.voters == 0 {
             return violated_help(
@@ -293,11 +276,7 @@ pub(super) fn removal_safe(leaving: &[HostName], view: &View) -> Verdict {
         has_quorum &= seen.holds();
     }
     let what = format!("afterwards {}", count(seen));
-    if has_quorum {
-        holds(what)
-    } else {
-        unknown_help(what, voters::query_help(view))
-    }
+    if has_quorum { holds(what) } else { unknown_help(what, voters::query_help(view)) }
 }
 
 /// The voters among those that leave, unhealthy ones first: removing them costs no healthy voter.
@@ -318,10 +297,8 @@ pub(super) fn all_unlisted(joining: &[HostName], view: &View) -> Verdict {
     if let Some(several) = several_clusters(view).filter(|_| !joining.is_empty()) {
         return several;
     }
-    let known: Vec<_> = joining
-        .iter()
-        .filter_map(|host| Some((host, listed_member(host, view)?)))
-        .collect();
+    let known: Vec<_> =
+        joining.iter().filter_map(|host| Some((host, listed_member(host, view)?))).collect();
     if known.is_empty() {
         return holds("none of them is a member yet");
     }
@@ -332,10 +309,7 @@ pub(super) fn all_unlisted(joining: &[HostName], view: &View) -> Verdict {
         1 => "is already a member",
         _ => "are already members",
     };
-    violated_help(
-        format!("{} {are_members} of the cluster", names.join(", ")),
-        help,
-    )
+    violated_help(format!("{} {are_members} of the cluster", names.join(", ")), help)
 }
 
 /// The cluster has exactly the inventory's members, and all of them vote, except for permanent learners.

@@ -218,15 +218,9 @@ pub enum Guard {
     /// At least one of the members answers.
     AnyServing { members: Vec<HostName> },
     /// Every member that answers is at least at this revision.
-    RevisionAtLeast {
-        members: Vec<HostName>,
-        revision: i64,
-    },
+    RevisionAtLeast { members: Vec<HostName>, revision: i64 },
     /// The certificates of the members and of this machine stay valid for this long.
-    CertsValid {
-        members: Vec<HostName>,
-        within_s: u64,
-    },
+    CertsValid { members: Vec<HostName>, within_s: u64 },
     /// The cluster is healthy, or known to be unhealthy only because certificates expired.
     CertsRenewable { members: Vec<HostName> },
     /// No certificate has expired, and this machine has the ones that the members will ask for.
@@ -298,10 +292,7 @@ pub enum Guard {
         path: UpgradePath,
     },
     /// The same, down.
-    Downgradable {
-        members: Vec<HostName>,
-        versions: Vec<String>,
-    },
+    Downgradable { members: Vec<HostName>, versions: Vec<String> },
     /// No member in the snapshot is also recorded as removed, or these versions don't mind.
     MembersStartable {
         /// On the control host.
@@ -317,10 +308,7 @@ pub enum Guard {
     /// A key written through any member can be read through every other.
     Writable { members: Vec<HostName> },
     /// Every host has what a cluster of this size needs.
-    FitsSize {
-        members: Vec<HostName>,
-        size: SizeClass,
-    },
+    FitsSize { members: Vec<HostName>, size: SizeClass },
     /// Of the disk writes that the run timed, 99% took at most this long.
     FsyncWithin {
         members: Vec<HostName>,
@@ -337,9 +325,7 @@ pub enum Guard {
         bump: i64,
     },
     /// Each host's program exits with status 0.
-    Succeeds {
-        programs: BTreeMap<HostName, Program>,
-    },
+    Succeeds { programs: BTreeMap<HostName, Program> },
     /// Every host can reach every other host's peer port over TCP.
     PeersReachable { members: Vec<HostName> },
     /// The round trips between the hosts are short enough for the members' timing.
@@ -457,10 +443,7 @@ pub enum Verdict {
 impl Verdict {
     /// Unknown, without a clear fix.
     pub fn unknown(why: impl Into<String>) -> Self {
-        Verdict::Unknown {
-            why: why.into(),
-            help: None,
-        }
+        Verdict::Unknown { why: why.into(), help: None }
     }
 
     /// Whether it holds.
@@ -471,10 +454,7 @@ impl Verdict {
     /// The verdict of `not GUARD`: unknown stays unknown.
     pub fn negate(self) -> Self {
         match self {
-            Verdict::Holds { observed } => Verdict::Violated {
-                observed,
-                help: None,
-            },
+            Verdict::Holds { observed } => Verdict::Violated { observed, help: None },
             Verdict::Violated { observed, .. } => Verdict::Holds { observed },
             unknown @ Verdict::Unknown { .. } => unknown,
         }

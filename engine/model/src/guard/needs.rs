@@ -54,9 +54,7 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
             needs
         }
         Guard::SnapshotUncorrupted { snapshot: restored }
-        | Guard::SnapshotWithinQuota {
-            snapshot: restored, ..
-        } => match restored {
+        | Guard::SnapshotWithinQuota { snapshot: restored, .. } => match restored {
             RestoredSnapshot::File { path } => snapshot(path, None),
             RestoredSnapshot::Member { host } => {
                 of_members(std::slice::from_ref(host), specs, None)
@@ -100,9 +98,7 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
             let of_guards = guard.built_ins().into_iter().map(|part| needs(part, specs));
             let of_values = guard.readings().map(|reading| reading.needs(specs));
             let mut merged = Needs::default();
-            of_guards
-                .chain(of_values)
-                .for_each(|part| merged.merge(part));
+            of_guards.chain(of_values).for_each(|part| merged.merge(part));
             merged
         }
         Guard::Succeeds { programs } => super::programs::needs(programs),
@@ -143,10 +139,9 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         Guard::MembershipSettled { .. } | Guard::InventoryMatches { .. } => {
             of_members(&all(), specs, None)
         }
-        Guard::ClusterAbsent { members } => Needs {
-            further_answers: true,
-            ..and_members(of_hosts(members, specs), members)
-        },
+        Guard::ClusterAbsent { members } => {
+            Needs { further_answers: true, ..and_members(of_hosts(members, specs), members) }
+        }
         Guard::Restartable { members } => Needs {
             inspected: members.iter().cloned().collect(),
             ignores_test_cache: true,
@@ -194,21 +189,15 @@ fn disk_measurements(
 
 fn peer_routes(members: &[HostName], specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
     of_hosts_with(members, specs, |spec| ProbeRequest {
-        routes: peers(spec, members, specs)
-            .map(|(_, endpoint)| endpoint)
-            .collect(),
+        routes: peers(spec, members, specs).map(|(_, endpoint)| endpoint).collect(),
         ..running_probe(spec)
     })
 }
 
 fn peer_connections(members: &[HostName], specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
     of_hosts_with(members, specs, |spec| ProbeRequest {
-        endpoints: peers(spec, members, specs)
-            .map(|(_, endpoint)| endpoint)
-            .collect(),
-        client_ports: client_ports(spec, members, specs)
-            .map(|(_, endpoint)| endpoint)
-            .collect(),
+        endpoints: peers(spec, members, specs).map(|(_, endpoint)| endpoint).collect(),
+        client_ports: client_ports(spec, members, specs).map(|(_, endpoint)| endpoint).collect(),
         cluster: Some(spec.cluster.clone()),
         ..ProbeRequest::default()
     })
@@ -277,32 +266,18 @@ fn replaced_files(files: &[ReplacedFile]) -> Needs {
     let mut needs = Needs::default();
     for file in files {
         let request = needs.hosts.entry(file.host.clone()).or_default();
-        request.files.push(FileQuery {
-            path: file.path.clone(),
-            content_limit: CONFIG_LIMIT,
-        });
+        request.files.push(FileQuery { path: file.path.clone(), content_limit: CONFIG_LIMIT });
     }
     needs
 }
 
 /// How a member was started, and how it will be started next time.
 pub fn installation_probe(spec: &MemberSpec) -> ProbeRequest {
-    let config = FileQuery {
-        path: spec.config.clone(),
-        content_limit: CONFIG_LIMIT,
-    };
+    let config = FileQuery { path: spec.config.clone(), content_limit: CONFIG_LIMIT };
     ProbeRequest {
         // systemd reports which files a unit reads; for a plain process they have to be read.
-        files: if spec.manager.is_runbook() {
-            vec![config]
-        } else {
-            Vec::new()
-        },
-        data_dirs: spec
-            .data_dirs()
-            .into_iter()
-            .filter(|_| spec.has_maintenance_pod)
-            .collect(),
+        files: if spec.manager.is_runbook() { vec![config] } else { Vec::new() },
+        data_dirs: spec.data_dirs().into_iter().filter(|_| spec.has_maintenance_pod).collect(),
         pod_obstacles: spec.has_maintenance_pod,
         services: vec![service(spec)],
         cluster: Some(spec.cluster.clone()),
@@ -348,10 +323,7 @@ pub fn service(spec: &MemberSpec) -> ServiceQuery {
 
 fn hosts_only(hosts: &[HostName]) -> Needs {
     Needs {
-        hosts: hosts
-            .iter()
-            .map(|h| (h.clone(), ProbeRequest::default()))
-            .collect(),
+        hosts: hosts.iter().map(|h| (h.clone(), ProbeRequest::default())).collect(),
         ..Needs::default()
     }
 }
@@ -384,28 +356,19 @@ fn of_members(
             .iter()
             .filter_map(|h| specs.get(h).map(|spec| (h.clone(), spec.clone())))
             .collect(),
-        query: MemberQuery {
-            hash_at,
-            hash_up_to: None,
-            timeout_ms: MEMBER_TIMEOUT_MS,
-        },
+        query: MemberQuery { hash_at, hash_up_to: None, timeout_ms: MEMBER_TIMEOUT_MS },
         ..Needs::default()
     }
 }
 
 fn snapshot(path: &str, sha256: Option<String>) -> Needs {
-    Needs {
-        snapshots: BTreeMap::from([(path.into(), sha256)]),
-        ..Needs::default()
-    }
+    Needs { snapshots: BTreeMap::from([(path.into(), sha256)]), ..Needs::default() }
 }
 
 fn disk(hosts: &[HostName], path: Option<&str>, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
     let mut needs = hosts_only(hosts);
     for (host, request) in &mut needs.hosts {
-        request
-            .disks
-            .extend(disk_path(host, path, specs).map(str::to_owned));
+        request.disks.extend(disk_path(host, path, specs).map(str::to_owned));
     }
     needs
 }

@@ -48,15 +48,12 @@ pub(super) fn peers_reachable(members: &[HostName], view: &View) -> Verdict {
         return holds("there is no other host to reach");
     }
     match combine(results, "paths between the hosts are open") {
-        Verdict::Holds { observed } if refused > 0 => holds(format!(
-            "{observed}, {refused} to ports that nothing listens on"
-        )),
+        Verdict::Holds { observed } if refused > 0 => {
+            holds(format!("{observed}, {refused} to ports that nothing listens on"))
+        }
         Verdict::Violated { observed, .. } if !unresolved.is_empty() => violated_help(
             observed,
-            format!(
-                "make these names resolve, in DNS or in /etc/hosts: {}",
-                unresolved.join(", ")
-            ),
+            format!("make these names resolve, in DNS or in /etc/hosts: {}", unresolved.join(", ")),
         ),
         Verdict::Violated { observed, .. } => {
             let mut traffic: Vec<_> = blocked
@@ -70,10 +67,7 @@ pub(super) fn peers_reachable(members: &[HostName], view: &View) -> Verdict {
             }
             violated_help(
                 observed,
-                format!(
-                    "allow this traffic in firewalls and routes: {}",
-                    traffic.join("; ")
-                ),
+                format!("allow this traffic in firewalls and routes: {}", traffic.join("; ")),
             )
         }
         other => other,
@@ -87,22 +81,16 @@ pub(super) fn latency_fits(members: &[HostName], view: &View) -> Verdict {
     let mut trips = Vec::new();
     for spec in specs() {
         for (to, endpoint) in peers(spec, members, &view.specs) {
-            let route = view
-                .facts(&spec.host)
-                .and_then(|facts| facts.routes.get(&endpoint.to_string()));
+            let route =
+                view.facts(&spec.host).and_then(|facts| facts.routes.get(&endpoint.to_string()));
             trips.push((route.and_then(|route| route.round_trip_ms), &spec.host, to));
         }
     }
     let shortest = |flag, default| {
-        specs()
-            .map(|spec| timing(spec, flag, view).unwrap_or(default))
-            .min()
-            .unwrap_or(default)
+        specs().map(|spec| timing(spec, flag, view).unwrap_or(default)).min().unwrap_or(default)
     };
-    let (heartbeat, election) = (
-        shortest("heartbeat-interval", 100),
-        shortest("election-timeout", 1000),
-    );
+    let (heartbeat, election) =
+        (shortest("heartbeat-interval", 100), shortest("election-timeout", 1000));
     let limit = heartbeat.min(election / 10);
     match (trips.iter().min(), trips.iter().max()) {
         (_, Some((Some(ms), from, to))) if *ms > limit => {
@@ -117,9 +105,9 @@ pub(super) fn latency_fits(members: &[HostName], view: &View) -> Verdict {
                 ),
             )
         }
-        (Some((None, from, to)), _) => unknown(format!(
-            "the round trip from `{from}` to `{to}` couldn't be measured"
-        )),
+        (Some((None, from, to)), _) => {
+            unknown(format!("the round trip from `{from}` to `{to}` couldn't be measured"))
+        }
         (Some(_), _) => holds(format!("no round trip takes more than {limit} ms")),
         (None, _) => holds("there is no other host to measure"),
     }
@@ -129,13 +117,7 @@ pub(super) fn latency_fits(members: &[HostName], view: &View) -> Verdict {
 fn timing(spec: &MemberSpec, flag: &str, view: &View) -> Option<u64> {
     let text = match view.member_process(&spec.host) {
         Some(process) => process.settings.get(flag)?,
-        None => {
-            &spec
-                .extra
-                .iter()
-                .rfind(|(name, _)| *name == variable_of(flag))?
-                .1
-        }
+        None => &spec.extra.iter().rfind(|(name, _)| *name == variable_of(flag))?.1,
     };
     text.parse().ok()
 }

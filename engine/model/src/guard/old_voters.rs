@@ -14,10 +14,7 @@ const LIST_OR_ATTEST: &str = "add the hosts of all members to the inventory, and
 
 pub(super) fn stopped(members: &[HostName], view: &View) -> Verdict {
     let lists = left_behind(members, view, &view.further_answers);
-    if let Some(list) = lists
-        .iter()
-        .find(|list| list.has_quorum_that(Sign::Listens))
-    {
+    if let Some(list) = lists.iter().find(|list| list.has_quorum_that(Sign::Listens)) {
         let observed = format!(
             "{} still listen on their peer ports, and are a quorum by {}; the run wouldn't stop them, so two clusters could take writes",
             names(list.showing(Sign::Listens)),
@@ -28,19 +25,13 @@ pub(super) fn stopped(members: &[HostName], view: &View) -> Verdict {
 
     let mut hosts: BTreeSet<_> = silent_hosts(members, view).into_iter().collect();
     let mut parts = Vec::new();
-    for list in lists
-        .iter()
-        .filter(|list| list.kinship >= Kinship::Probable)
-    {
+    for list in lists.iter().filter(|list| list.kinship >= Kinship::Probable) {
         let voters = || list.showing(Sign::Silent);
         hosts.extend(voters().filter_map(|voter| host_in_inventory(voter, view)));
         let unlisted = names(voters().filter(|voter| host_in_inventory(voter, view).is_none()));
         // Several hosts usually have the same list.
         if !unlisted.is_empty() && parts.is_empty() {
-            parts.push(format!(
-                "{} also has {unlisted}, which the inventory lacks",
-                list.source
-            ));
+            parts.push(format!("{} also has {unlisted}, which the inventory lacks", list.source));
         }
     }
     if !hosts.is_empty() {

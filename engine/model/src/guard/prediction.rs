@@ -35,17 +35,11 @@ pub struct PlannedVerdict {
 
 impl PlannedVerdict {
     pub const fn observed(verdict: Verdict) -> Self {
-        Self {
-            basis: Basis::Observed,
-            shown: verdict,
-        }
+        Self { basis: Basis::Observed, shown: verdict }
     }
 
     pub fn left_to_run() -> Self {
-        Self {
-            basis: Basis::LeftToRun,
-            shown: Verdict::unknown(CHECKED_LATER),
-        }
+        Self { basis: Basis::LeftToRun, shown: Verdict::unknown(CHECKED_LATER) }
     }
 
     /// For the verdict of `guard` on a view.
@@ -64,11 +58,7 @@ impl PlannedVerdict {
 
     /// For a guard that must hold later. If the prediction doesn't confirm that, the run decides.
     pub fn expected(self) -> Self {
-        if self.holds() {
-            self.with_basis(Basis::Expected, EXPECTED)
-        } else {
-            Self::left_to_run()
-        }
+        if self.holds() { self.with_basis(Basis::Expected, EXPECTED) } else { Self::left_to_run() }
     }
 
     fn with_basis(self, basis: Basis, prefix: &str) -> Self {

@@ -28,12 +28,9 @@ pub(super) fn succeed(programs: &BTreeMap<HostName, Program>, view: &View) -> Ve
         match end {
             ProgramEnd::Succeeded { .. } => CheckResult::Passed,
             // The shell couldn't run a command, so the question wasn't answered.
-            ProgramEnd::Failed {
-                status: 126 | 127, ..
-            } => CheckResult::Unknown {
-                why: what,
-                help: Some(NOT_RUN_HELP),
-            },
+            ProgramEnd::Failed { status: 126 | 127, .. } => {
+                CheckResult::Unknown { why: what, help: Some(NOT_RUN_HELP) }
+            }
             ProgramEnd::Failed { .. } => CheckResult::Failed(what),
             ProgramEnd::TimedOut => CheckResult::unknown(what),
         }

@@ -24,14 +24,10 @@ pub(super) fn restored_from(members: &[HostName], path: &str, view: &View) -> Ve
             status.is_some_and(|s| origin.is_of(s.cluster_id, s.revision))
         })
         .collect();
-    let clusters: BTreeSet<_> = restored
-        .iter()
-        .map(|(_, origin)| origin.cluster_id.as_str())
-        .collect();
-    let results = members
-        .iter()
-        .map(|host| check_member(host, &snapshot.sha256, &clusters, view))
-        .collect();
+    let clusters: BTreeSet<_> =
+        restored.iter().map(|(_, origin)| origin.cluster_id.as_str()).collect();
+    let results =
+        members.iter().map(|host| check_member(host, &snapshot.sha256, &clusters, view)).collect();
     let joined = members.len() - restored.len();
     match (combine(results, "members restored"), restored.first()) {
         (Verdict::Holds { .. }, Some((_, origin))) => {
@@ -82,8 +78,8 @@ fn check_member(
             CheckResult::Failed(format!("the data of `{host}` comes from another snapshot"))
         }
         (Some(_), None) => CheckResult::Failed(format!("the member on `{host}` doesn't respond")),
-        (Some(_), Some(id)) => CheckResult::Failed(format!(
-            "`{host}` serves cluster {id}, not the restored one"
-        )),
+        (Some(_), Some(id)) => {
+            CheckResult::Failed(format!("`{host}` serves cluster {id}, not the restored one"))
+        }
     }
 }

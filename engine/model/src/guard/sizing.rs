@@ -10,17 +10,11 @@ use crate::view::View;
 
 pub(super) fn fits(members: &[HostName], size: SizeClass, view: &View) -> Verdict {
     let rows = rows_of_each(members, view, |spec, facts| rows(spec, facts, size));
-    let all = format!(
-        "{} of {} hosts fit `{}`",
-        members.len(),
-        members.len(),
-        size.as_str()
-    );
+    let all = format!("{} of {} hosts fit `{}`", members.len(), members.len(), size.as_str());
     match verdict(&rows, &all) {
-        Verdict::Violated { observed, .. } => violated_help(
-            observed,
-            "give these hosts what they lack, or choose a smaller size",
-        ),
+        Verdict::Violated { observed, .. } => {
+            violated_help(observed, "give these hosts what they lack, or choose a smaller size")
+        }
         other => other,
     }
 }
@@ -47,20 +41,11 @@ pub(super) fn fsync_within(members: &[HostName], limit_ms: u64, view: &View) -> 
             },
         }]
     });
-    let is_measured = members
-        .iter()
-        .any(|h| view.facts(h).is_some_and(|f| f.fsync.is_some()));
+    let is_measured = members.iter().any(|h| view.facts(h).is_some_and(|f| f.fsync.is_some()));
     if !is_measured {
         return unknown("no disk was measured yet: `measure-disk` does that during the run");
     }
-    verdict(
-        &rows,
-        &format!(
-            "{} of {} disks are fast enough",
-            members.len(),
-            members.len()
-        ),
-    )
+    verdict(&rows, &format!("{} of {} disks are fast enough", members.len(), members.len()))
 }
 
 /// The rows of every host; an unreachable host has one with the reason.
@@ -88,10 +73,7 @@ fn verdict(rows: &[SizingRow], all: &str) -> Verdict {
     let with_fit = |fit: Fit| -> Vec<String> {
         let rows = rows.iter().filter(|row| row.fit == fit);
         rows.map(|row| {
-            format!(
-                "`{}`: {} {}, {} required",
-                row.host, row.what, row.found, row.required
-            )
+            format!("`{}`: {} {}, {} required", row.host, row.what, row.found, row.required)
         })
         .collect()
     };
@@ -120,11 +102,7 @@ fn cells(row: &SizingRow) -> Vec<[String; 5]> {
         row.found.clone(),
         verdict.to_owned(),
     ]];
-    lines.extend(
-        row.note
-            .iter()
-            .map(|note| ["", "", "", note, ""].map(str::to_owned)),
-    );
+    lines.extend(row.note.iter().map(|note| ["", "", "", note, ""].map(str::to_owned)));
     lines
 }
 

@@ -49,9 +49,8 @@ pub(super) fn within_quota(
     };
     let needed = size.saturating_add(GROWTH_BYTES);
     let too_small = quotas.iter().filter(|(_, quota)| **quota <= needed);
-    let too_small: Vec<_> = too_small
-        .map(|(host, quota)| format!("{} on `{host}`", bytes(*quota)))
-        .collect();
+    let too_small: Vec<_> =
+        too_small.map(|(host, quota)| format!("{} on `{host}`", bytes(*quota))).collect();
     if too_small.is_empty() {
         return holds(format!("{} fit into every member's quota", bytes(size)));
     }
@@ -96,9 +95,8 @@ pub(super) fn grants_access(path: &str, accepts_certificates: bool, view: &View)
             let name = &login.user;
             match user_problem(users, name) {
                 Some(why) => problems.push(format!("the password is for {why}")),
-                None if !login.password_fits && users.is_root.contains_key(name) => problems.push(
-                    format!("`{name}` had another password when the snapshot was taken"),
-                ),
+                None if !login.password_fits && users.is_root.contains_key(name) => problems
+                    .push(format!("`{name}` had another password when the snapshot was taken")),
                 None => return holds(format!("the control node logs in as its user `{name}`")),
             }
         }
@@ -128,9 +126,7 @@ pub(super) fn grants_access(path: &str, accepts_certificates: bool, view: &View)
 fn user_problem(users: &SnapshotUsers, name: &str) -> Option<String> {
     match users.is_root.get(name) {
         Some(true) => None,
-        Some(false) => Some(format!(
-            "`{name}`, who lacks the role `root` in the snapshot"
-        )),
+        Some(false) => Some(format!("`{name}`, who lacks the role `root` in the snapshot")),
         None if users.is_partial => None,
         None => Some(format!("`{name}`, who isn't a user in the snapshot")),
     }

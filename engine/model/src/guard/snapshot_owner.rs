@@ -48,10 +48,7 @@ fn compare_source(
     receipts: &[&DataDirOrigin],
     view: &View,
 ) -> SnapshotOwner {
-    let running = view
-        .cluster
-        .serving()
-        .map(|(_, s)| format!("{:x}", s.cluster_id));
+    let running = view.cluster.serving().map(|(_, s)| format!("{:x}", s.cluster_id));
     let restored = receipts.iter().map(|receipt| receipt.cluster_id.clone());
     let ids: Vec<_> = running.chain(restored).collect();
     let same_id = (!ids.is_empty()).then(|| ids.contains(&source.cluster_id));
@@ -65,10 +62,7 @@ fn compare_source(
     if has_other_name {
         differences.push(format!("under the name `{}`", source.cluster));
     }
-    let other_inventory = source
-        .inventory
-        .as_ref()
-        .filter(|_| !source.is_this_inventory);
+    let other_inventory = source.inventory.as_ref().filter(|_| !source.is_this_inventory);
     differences.extend(other_inventory.map(|name| format!("with the inventory `{name}`")));
     if same_machines == Some(false) {
         differences.push("on other machines or data directories".to_owned());
@@ -137,18 +131,14 @@ impl View {
     /// The [`machine_fingerprint`] of each member whose host has answered.
     pub fn machines(&self) -> Vec<String> {
         let specs = self.specs.values();
-        specs
-            .filter_map(|spec| Some(machine_fingerprint(self.facts(&spec.host)?, spec)))
-            .collect()
+        specs.filter_map(|spec| Some(machine_fingerprint(self.facts(&spec.host)?, spec))).collect()
     }
 
     /// The receipts of the restore that created the cluster; empty if no run restored it. A receipt
     /// stays when its data is lost, so it doesn't count if the members have another cluster id now.
     pub fn restore_receipts(&self) -> Vec<&DataDirOrigin> {
         let running = self.cluster.serving();
-        let running: Vec<_> = running
-            .map(|(_, s)| format!("{:x}", s.cluster_id))
-            .collect();
+        let running: Vec<_> = running.map(|(_, s)| format!("{:x}", s.cluster_id)).collect();
         let receipts = self.specs.values().filter_map(|spec| {
             let dir = self.facts(&spec.host)?.data_dirs.get(&spec.data_dir)?;
             dir.origin.as_ref()

@@ -87,27 +87,17 @@ fn changeable(members: &[HostName], path: &[String], view: &View, way: Direction
     };
     let (versions, results) = running(members, view);
     let verdict = combine(results, "members asked");
-    let (Verdict::Holds { .. }, Some(oldest), Some(newest), Some(last)) = (
-        &verdict,
-        versions.iter().min(),
-        versions.iter().max(),
-        path.last(),
-    ) else {
+    let (Verdict::Holds { .. }, Some(oldest), Some(newest), Some(last)) =
+        (&verdict, versions.iter().min(), versions.iter().max(), path.last())
+    else {
         return verdict;
     };
-    if let Some(version) = path
-        .iter()
-        .find(|v| releases::unsafe_to_install(**v).is_some())
-    {
+    if let Some(version) = path.iter().find(|v| releases::unsafe_to_install(**v).is_some()) {
         return unsafe_version(*version);
     }
     let change = VersionChange {
         way,
-        from: if oldest == newest {
-            oldest.to_string()
-        } else {
-            format!("{oldest} to {newest}")
-        },
+        from: if oldest == newest { oldest.to_string() } else { format!("{oldest} to {newest}") },
         // The member that has the longest way to go.
         first: match way {
             Direction::Up => *oldest,
@@ -131,16 +121,13 @@ fn changeable(members: &[HostName], path: &[String], view: &View, way: Direction
     }
     let versions: Vec<_> = path.iter().map(Version::to_string).collect();
     let steps = format!("{} -> {}", change.from, versions.join(" -> "));
-    let (faults, fixes): (Vec<_>, Vec<_>) = releases::faults(*last)
-        .map(|(fault, fix)| (fault.what.to_owned(), fix))
-        .unzip();
+    let (faults, fixes): (Vec<_>, Vec<_>) =
+        releases::faults(*last).map(|(fault, fix)| (fault.what.to_owned(), fix)).unzip();
     holds(match fixes.into_iter().max() {
         None => steps,
-        Some(fix) => format!(
-            "{steps}; {} would also fix: {}",
-            releases::newest(fix),
-            list(&faults)
-        ),
+        Some(fix) => {
+            format!("{steps}; {} would also fix: {}", releases::newest(fix), list(&faults))
+        }
     })
 }
 
@@ -197,9 +184,7 @@ impl VersionChange<'_> {
     /// version first, drop settings or convert data, and none of that could be checked.
     fn unknown_version(&self) -> Option<Verdict> {
         let known @ (major, minor) = releases::newest_known_series();
-        let mut steps = self
-            .steps()
-            .filter(|(from, to)| from.series() != to.series());
+        let mut steps = self.steps().filter(|(from, to)| from.series() != to.series());
         let unknown =
             steps.find_map(|(from, to)| Some(from.max(to)).filter(|v| v.series() > known))?;
         Some(violated_help(
@@ -207,10 +192,7 @@ impl VersionChange<'_> {
                 "etcd {unknown} is newer than {major}.{minor}, the newest version that this runbook knows: \
                  it can't tell which settings and data that version accepts"
             ),
-            format!(
-                "use a release of runbook that knows etcd {}.{}",
-                unknown.major, unknown.minor
-            ),
+            format!("use a release of runbook that knows etcd {}.{}", unknown.major, unknown.minor),
         ))
     }
 
@@ -410,18 +392,12 @@ pub(super) fn members_startable(path: &str, versions: &[String], view: &View) ->
     let Some(found) = view.snapshots.get(path) else {
         return unknown(format!("`{path}` was not read"));
     };
-    let mut versions = versions
-        .iter()
-        .filter_map(|version| Version::parse(version));
+    let mut versions = versions.iter().filter_map(|version| Version::parse(version));
     let is_strict = versions.any(|version| version.series() >= REFUSES_REMOVED);
     if found.removed_members.is_empty() || !is_strict {
         return holds("no member is in the way");
     }
-    let names: Vec<_> = found
-        .removed_members
-        .iter()
-        .map(|m| format!("`{m}`"))
-        .collect();
+    let names: Vec<_> = found.removed_members.iter().map(|m| format!("`{m}`")).collect();
     violated_help(
         format!(
             "etcd also recorded {} as removed: 3.6 and later wouldn't start there",

@@ -51,10 +51,8 @@ pub(super) fn all_run(members: &[HostName], version: &str, view: &View) -> Verdi
 
 /// No upgrade is unfinished. Members that don't answer are left to other guards.
 pub(super) fn same(members: &[HostName], view: &View) -> Verdict {
-    let statuses: Vec<_> = members
-        .iter()
-        .filter_map(|host| Some((host, serving(host, view)?)))
-        .collect();
+    let statuses: Vec<_> =
+        members.iter().filter_map(|host| Some((host, serving(host, view)?))).collect();
     let series: BTreeSet<_> = statuses
         .iter()
         .filter_map(|(_, status)| Version::parse(&status.version))
@@ -104,15 +102,9 @@ fn can_convert(view: &View) -> bool {
 
 /// Whether the members run one minor version, and etcd is about to convert their data to it.
 pub(crate) fn converts_data(view: &View) -> bool {
-    let series = view
-        .cluster
-        .serving()
-        .map(|(_, status)| Version::parse(&status.version));
+    let series = view.cluster.serving().map(|(_, status)| Version::parse(&status.version));
     let series: BTreeSet<_> = series.flatten().map(Version::series).collect();
-    let is_downgrade = view
-        .cluster
-        .serving()
-        .any(|(_, status)| status.downgrade_to.is_some());
+    let is_downgrade = view.cluster.serving().any(|(_, status)| status.downgrade_to.is_some());
     let is_behind = |series: &(u32, u32)| data_behind(view.cluster.serving(), *series).is_some();
     series.len() == 1 && !is_downgrade && can_convert(view) && series.iter().any(is_behind)
 }
@@ -165,10 +157,7 @@ fn version_to_install(spec: &MemberSpec, view: &View) -> Option<Version> {
         let copied = donors(view, &spec.host).first().map(|donor| donor.version);
         return copied.or_else(on_host);
     }
-    running
-        .min()
-        .or_else(|| spec.install.version())
-        .or_else(on_host)
+    running.min().or_else(|| spec.install.version()).or_else(on_host)
 }
 
 pub(super) fn no_known_faults(members: &[HostName], view: &View) -> Verdict {
@@ -213,10 +202,7 @@ pub(super) fn no_known_faults(members: &[HostName], view: &View) -> Verdict {
 pub(super) fn unsafe_version(version: Version) -> Verdict {
     let fault = releases::unsafe_to_install(version);
     violated_help(
-        format!(
-            "etcd {version} has a known fault: {}",
-            fault.map_or("", |fault| fault.what)
-        ),
+        format!("etcd {version} has a known fault: {}", fault.map_or("", |fault| fault.what)),
         format!("use {} instead", releases::newest(version)),
     )
 }

@@ -20,15 +20,9 @@ impl View {
         // Members of different clusters don't add up, and two names may lead to the same member.
         let members: BTreeSet<_> = healthy.map(|(_, s)| (s.cluster_id, s.member_id)).collect();
         let ids: Vec<_> = members.iter().map(|(cluster_id, _)| *cluster_id).collect();
-        let sizes = ids
-            .iter()
-            .map(|id| ids.iter().filter(|other| *other == id).count());
+        let sizes = ids.iter().map(|id| ids.iter().filter(|other| *other == id).count());
         let healthy = sizes.max().unwrap_or(0).min(voters);
-        Quorum {
-            voters,
-            healthy,
-            unknown: unknown(self).len().min(voters - healthy),
-        }
+        Quorum { voters, healthy, unknown: unknown(self).len().min(voters - healthy) }
     }
 
     /// Counts the members as down that run another cluster than a majority with quorum, if one of
@@ -110,9 +104,7 @@ pub(super) fn unknown(view: &View) -> Vec<String> {
         return hosts.map(name).collect();
     };
     let answered: BTreeSet<u64> = view.cluster.serving().map(|(_, s)| s.member_id).collect();
-    let silent = listed
-        .iter()
-        .filter(|m| view.votes.is_voter(m) && !answered.contains(&m.id));
+    let silent = listed.iter().filter(|m| view.votes.is_voter(m) && !answered.contains(&m.id));
     silent
         .filter_map(|member| match host_of(member, view) {
             Some(spec) => is_unknown(&spec.host).then(|| name(&spec.host)),

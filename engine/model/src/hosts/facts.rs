@@ -228,11 +228,7 @@ impl HostFacts {
     /// Whether the host has one of etcd's tools, by name or path, or one of the [`HELPERS`].
     pub fn has_program(&self, program: &str) -> bool {
         let is_helper = HELPERS.contains(&program) && !self.binaries.missing.contains(program);
-        is_helper
-            || self
-                .tools
-                .iter()
-                .any(|t| t.name == program || t.path == program)
+        is_helper || self.tools.iter().any(|t| t.name == program || t.path == program)
     }
 
     /// Whether a file has only a package's default settings, on which no etcd depends.
@@ -386,9 +382,8 @@ impl FsyncFacts {
             .iter()
             .filter(|s| s.is_finite() && **s >= 0.0)
             .map(|s| {
-                std::time::Duration::try_from_secs_f64(*s).map_or(u64::MAX, |d| {
-                    u64::try_from(d.as_micros()).unwrap_or(u64::MAX)
-                })
+                std::time::Duration::try_from_secs_f64(*s)
+                    .map_or(u64::MAX, |d| u64::try_from(d.as_micros()).unwrap_or(u64::MAX))
             })
             .collect();
         us.sort_unstable();
@@ -509,11 +504,7 @@ impl FileFacts {
     /// Its mode, and its owner and group as far as they are known.
     pub fn access(&self) -> Access {
         let known = |name: &String| (!name.is_empty()).then(|| name.clone());
-        Access {
-            mode: self.mode,
-            owner: known(&self.owner),
-            group: known(&self.group),
-        }
+        Access { mode: self.mode, owner: known(&self.owner), group: known(&self.group) }
     }
 }
 

@@ -150,10 +150,10 @@ impl Connection {
             user: self.user.as_ref().map(mask),
             private_key_file: self.private_key_file.as_ref().map(mask),
             ssh_args: self.ssh_args.iter().map(mask).collect(),
-            r#become: self.r#become.as_ref().map(|sudo| Become {
-                user: mask(&sudo.user),
-                ..sudo.clone()
-            }),
+            r#become: self
+                .r#become
+                .as_ref()
+                .map(|sudo| Become { user: mask(&sudo.user), ..sudo.clone() }),
             ..self.clone()
         }
     }
@@ -227,10 +227,7 @@ impl Install {
         match self {
             Install::Present => None,
             Install::Package { version } => Version::parse(version.as_deref()?),
-            Install::Archive {
-                version: Some(version),
-                ..
-            } => Version::parse(version),
+            Install::Archive { version: Some(version), .. } => Version::parse(version),
             // Such as `etcd-v3.5.16-linux-amd64.tar.gz`.
             Install::Archive { path, .. } => {
                 Version::parse(path.rsplit('/').next()?.strip_prefix("etcd-")?)
@@ -463,16 +460,8 @@ impl MemberSpec {
     /// The member as it is until a run has turned TLS on.
     #[must_use]
     pub fn before_tls(&self) -> Self {
-        let scheme = if self.switches_to_tls {
-            Scheme::Http
-        } else {
-            self.scheme
-        };
-        Self {
-            scheme,
-            switches_to_tls: false,
-            ..self.clone()
-        }
+        let scheme = if self.switches_to_tls { Scheme::Http } else { self.scheme };
+        Self { scheme, switches_to_tls: false, ..self.clone() }
     }
 
     /// The member at the client URL where it runs, if the inventory has another one.
@@ -498,10 +487,7 @@ impl MemberSpec {
     pub fn data_dirs(&self) -> Vec<String> {
         let is_inside = |dir: &&String| Path::new(dir).starts_with(&self.data_dir);
         let wal_dir = self.wal_dir.iter().filter(|dir| !is_inside(dir));
-        std::iter::once(&self.data_dir)
-            .chain(wal_dir)
-            .cloned()
-            .collect()
+        std::iter::once(&self.data_dir).chain(wal_dir).cloned().collect()
     }
 
     /// The same member with its data in a copy of its directory. A log on another disk is still there.
@@ -511,11 +497,7 @@ impl MemberSpec {
             Some(rest) => format!("{dir}/{rest}"),
             None => log.clone(),
         };
-        Self {
-            data_dir: dir.to_owned(),
-            wal_dir: self.wal_dir.as_ref().map(moved),
-            ..self.clone()
-        }
+        Self { data_dir: dir.to_owned(), wal_dir: self.wal_dir.as_ref().map(moved), ..self.clone() }
     }
 
     /// Where etcd writes its log. That disk decides how fast writes are.
@@ -525,18 +507,14 @@ impl MemberSpec {
 
     /// Certificate files on the host, each with its purpose: `server`, `peer` or `CA`.
     pub fn certificate_files(&self) -> Vec<(&'static str, String)> {
-        let (server, peer) = (
-            self.scheme == Scheme::Https,
-            self.peer_scheme() == Scheme::Https,
-        );
+        let (server, peer) = (self.scheme == Scheme::Https, self.peer_scheme() == Scheme::Https);
         let all = [
             (server, "server", "server.crt"),
             (peer, "peer", "peer.crt"),
             (server || peer, "CA", "ca.crt"),
         ];
         let used = all.into_iter().filter(|(used, ..)| *used);
-        used.map(|(_, kind, name)| (kind, self.pki_file(name)))
-            .collect()
+        used.map(|(_, kind, name)| (kind, self.pki_file(name))).collect()
     }
 
     /// The certificate that etcd has made for itself in place of `server.crt` or `peer.crt`, if it has
@@ -654,7 +632,5 @@ fn url(scheme: Scheme, address: &str, port: u16) -> String {
 /// Whether any of these members uses TLS for its peers: then all of them need a peer certificate to
 /// reach it.
 pub fn peers_over_tls<'a>(members: impl IntoIterator<Item = &'a MemberSpec>) -> bool {
-    members
-        .into_iter()
-        .any(|m| m.peer_scheme() == Scheme::Https)
+    members.into_iter().any(|m| m.peer_scheme() == Scheme::Https)
 }

@@ -51,17 +51,9 @@ pub fn is_generated(variable: &str) -> bool {
 /// A program with its values where the runbook has them in braces. Those that are only known during
 /// the run keep their names.
 pub fn as_written(script: &str, env: &[(String, String)], inputs: &[InputVariable]) -> String {
-    let late = inputs
-        .iter()
-        .map(|input| (input.variable.clone(), format!("{{{}}}", input.name)));
-    let all = env
-        .iter()
-        .cloned()
-        .chain(late)
-        .filter(|(name, _)| is_generated(name));
-    all.fold(script.to_owned(), |text, (name, value)| {
-        with_literal(&text, &name, &value)
-    })
+    let late = inputs.iter().map(|input| (input.variable.clone(), format!("{{{}}}", input.name)));
+    let all = env.iter().cloned().chain(late).filter(|(name, _)| is_generated(name));
+    all.fold(script.to_owned(), |text, (name, value)| with_literal(&text, &name, &value))
 }
 
 /// How a program ended on a host.

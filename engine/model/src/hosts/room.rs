@@ -50,17 +50,11 @@ impl Rooms {
     }
 
     fn on_mount(&mut self, mount: &str) -> impl Iterator<Item = &mut Room> {
-        let all = self
-            .by_directory
-            .values_mut()
-            .chain([&mut self.for_undo_copies]);
+        let all = self.by_directory.values_mut().chain([&mut self.for_undo_copies]);
         all.filter(move |room| room.mount == mount)
     }
 }
 
 pub fn directory_of(path: &str) -> &str {
-    Path::new(path)
-        .parent()
-        .and_then(Path::to_str)
-        .unwrap_or("/")
+    Path::new(path).parent().and_then(Path::to_str).unwrap_or("/")
 }

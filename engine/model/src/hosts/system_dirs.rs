@@ -144,14 +144,8 @@ mod tests {
     #[test]
     fn knows_whose_a_directory_is() {
         for (owner, paths) in [
-            (
-                DirOwner::System,
-                &["/", "/etc", "/var/lib", "/proc/1", "/etc/ssh/x"][..],
-            ),
-            (
-                DirOwner::Shared,
-                &["/data", "/default.etcd", "/home/ann", "/var/tmp"],
-            ),
+            (DirOwner::System, &["/", "/etc", "/var/lib", "/proc/1", "/etc/ssh/x"][..]),
+            (DirOwner::Shared, &["/data", "/default.etcd", "/home/ann", "/var/tmp"]),
             (
                 DirOwner::Anyone,
                 &[

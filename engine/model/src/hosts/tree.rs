@@ -46,20 +46,10 @@ pub struct AlikeEntries {
 
 impl AlikeEntries {
     pub fn differ_from(&self, wanted: &AccessChange) -> bool {
-        let mode = if self.is_dir {
-            wanted.for_directories().mode
-        } else {
-            wanted.mode
-        };
+        let mode = if self.is_dir { wanted.for_directories().mode } else { wanted.mode };
         mode.is_some_and(|mode| mode != self.mode)
-            || wanted
-                .owner
-                .as_ref()
-                .is_some_and(|owner| !self.owner.contains(owner))
-            || wanted
-                .group
-                .as_ref()
-                .is_some_and(|group| !self.group.contains(group))
+            || wanted.owner.as_ref().is_some_and(|owner| !self.owner.contains(owner))
+            || wanted.group.as_ref().is_some_and(|group| !self.group.contains(group))
     }
 }
 
@@ -67,10 +57,7 @@ impl AccessChange {
     /// What the directories of a tree get: whoever may read one may also enter it.
     #[must_use]
     pub fn for_directories(&self) -> Self {
-        Self {
-            mode: self.mode.map(|mode| mode | ((mode & 0o444) >> 2)),
-            ..self.clone()
-        }
+        Self { mode: self.mode.map(|mode| mode | ((mode & 0o444) >> 2)), ..self.clone() }
     }
 }
 
@@ -107,34 +94,18 @@ mod tests {
         let known: BTreeMap<_, _> = paths.iter().map(|path| ((*path).to_owned(), ())).collect();
         for dir in paths.into_iter().chain(["/a/b/"]) {
             let expected = known.keys().filter(|path| is_within(path, dir));
-            assert_eq!(
-                paths_within(&known, dir),
-                expected.cloned().collect::<Vec<_>>(),
-                "{dir}"
-            );
+            assert_eq!(paths_within(&known, dir), expected.cloned().collect::<Vec<_>>(), "{dir}");
         }
     }
 
     #[test]
     fn directories_stay_open_and_owners_can_be_numbers() {
-        let wanted = AccessChange {
-            mode: Some(0o640),
-            owner: Some("7".to_owned()),
-            group: None,
-        };
-        for (is_dir, mode, differs) in [
-            (true, 0o750, false),
-            (true, 0o640, true),
-            (false, 0o640, false),
-            (false, 0o750, true),
-        ] {
+        let wanted = AccessChange { mode: Some(0o640), owner: Some("7".to_owned()), group: None };
+        for (is_dir, mode, differs) in
+            [(true, 0o750, false), (true, 0o640, true), (false, 0o640, false), (false, 0o750, true)]
+        {
             let owner = ["app", "7"].map(str::to_owned);
-            let entries = AlikeEntries {
-                is_dir,
-                mode,
-                owner,
-                ..AlikeEntries::default()
-            };
+            let entries = AlikeEntries { is_dir, mode, owner, ..AlikeEntries::default() };
             assert_eq!(entries.differ_from(&wanted), differs);
         }
     }

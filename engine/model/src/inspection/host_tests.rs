@@ -103,17 +103,12 @@ impl MemberFiles {
 }
 
 fn absolute(path: Option<&str>) -> Option<String> {
-    path.filter(|path| path.starts_with('/') && is_literal(path))
-        .map(str::to_owned)
+    path.filter(|path| path.starts_with('/') && is_literal(path)).map(str::to_owned)
 }
 
 /// etcd ignores the files of a side that has no `https` URL.
 fn tls_file(settings: &Settings, flag: &str) -> Option<String> {
-    let urls = if flag.starts_with("peer-") {
-        "listen-peer-urls"
-    } else {
-        "listen-client-urls"
-    };
+    let urls = if flag.starts_with("peer-") { "listen-peer-urls" } else { "listen-client-urls" };
     absolute(settings.get(flag)).filter(|_| settings.list(urls).any(|url| url.starts_with("https")))
 }
 
@@ -123,10 +118,7 @@ fn key_pair(settings: &Settings, prefix: &str) -> Option<[String; 2]> {
 }
 
 fn key_pairs(settings: &Settings) -> Vec<[String; 2]> {
-    ["", "peer-", "peer-client-"]
-        .iter()
-        .filter_map(|prefix| key_pair(settings, prefix))
-        .collect()
+    ["", "peer-", "peer-client-"].iter().filter_map(|prefix| key_pair(settings, prefix)).collect()
 }
 
 /// The key pairs, and then the CAs, each with an empty path for its key.
@@ -179,15 +171,10 @@ impl<'a> Installation<'a> {
         let Some((process, settings)) = self.process.zip(self.running_settings()) else {
             return Vec::new();
         };
-        let credentials = MemberFiles {
-            readable: key_pairs(settings).concat(),
-            ..MemberFiles::default()
-        };
+        let credentials =
+            MemberFiles { readable: key_pairs(settings).concat(), ..MemberFiles::default() };
         [
-            (
-                Subject::Data,
-                MemberFiles::with_data(process.data_dir.as_deref(), settings),
-            ),
+            (Subject::Data, MemberFiles::with_data(process.data_dir.as_deref(), settings)),
             (Subject::Credentials, credentials),
         ]
         .into_iter()
@@ -204,11 +191,7 @@ impl<'a> Installation<'a> {
         let (next, definition) = (self.inspected_settings(), self.definition());
         let mut tests = Vec::new();
         let mut add = |subject, test, files: &[String]| {
-            tests.push(HostTest {
-                subject,
-                test,
-                inputs: [files, &definition].concat(),
-            });
+            tests.push(HostTest { subject, test, inputs: [files, &definition].concat() });
         };
         let pairs = tls_files(&next);
         let mut readable = pairs.concat();
@@ -218,32 +201,18 @@ impl<'a> Installation<'a> {
             let program = program.map(str::to_owned);
             let inputs = [&readable, program.as_slice()].concat();
             let definition = definition.clone();
-            add(
-                Subject::Keys,
-                Test::Keys {
-                    pairs,
-                    program,
-                    definition,
-                },
-                &inputs,
-            );
+            add(Subject::Keys, Test::Keys { pairs, program, definition }, &inputs);
         }
         if let Some(path) = program {
             let flags = testable_flags(&next);
             add(
                 Subject::Program,
-                Test::Program {
-                    path: path.to_owned(),
-                    flags,
-                },
+                Test::Program { path: path.to_owned(), flags },
                 &[path.to_owned()],
             );
         }
         if let Some(pair) = key_pair(&next, "peer-client-").or_else(|| key_pair(&next, "peer-")) {
-            for peer in peers
-                .iter()
-                .filter(|peer| peer.url.scheme.as_deref() == Some("https"))
-            {
+            for peer in peers.iter().filter(|peer| peer.url.scheme.as_deref() == Some("https")) {
                 let test = Test::Handshake {
                     peer: peer.host.clone(),
                     peer_pid: peer.pid,
@@ -265,20 +234,18 @@ impl<'a> Installation<'a> {
                 inputs: Vec::new(),
             });
         }
-        tests.extend(
-            self.service()
-                .filter(|_| self.is_started_by_unit())
-                .map(|service| HostTest {
-                    subject: Subject::Unit,
-                    test: Test::Unit,
-                    inputs: [
-                        &service.sources[..],
-                        &service.unloaded_files,
-                        &[RUNTIME_UNITS.to_owned()],
-                    ]
-                    .concat(),
-                }),
-        );
+        tests.extend(self.service().filter(|_| self.is_started_by_unit()).map(|service| {
+            HostTest {
+                subject: Subject::Unit,
+                test: Test::Unit,
+                inputs: [
+                    &service.sources[..],
+                    &service.unloaded_files,
+                    &[RUNTIME_UNITS.to_owned()],
+                ]
+                .concat(),
+            }
+        }));
         tests
     }
 }
@@ -302,10 +269,7 @@ fn testable_flags(settings: &Settings) -> Vec<String> {
 
 impl From<&EndpointUrl> for Endpoint {
     fn from(url: &EndpointUrl) -> Self {
-        Self {
-            address: url.host.clone(),
-            port: url.port,
-        }
+        Self { address: url.host.clone(), port: url.port }
     }
 }
 
@@ -314,9 +278,7 @@ pub fn dialed_url(view: &View, host: &HostName) -> Option<EndpointUrl> {
     let settings = view.installation_on_host(host)?.running_settings()?;
     let listed = listed_member(host, view).and_then(|member| member.peer_urls.first());
     EndpointUrl::parse(
-        listed
-            .map(String::as_str)
-            .or(settings.list("initial-advertise-peer-urls").next())?,
+        listed.map(String::as_str).or(settings.list("initial-advertise-peer-urls").next())?,
     )
 }
 
@@ -339,10 +301,7 @@ pub(super) fn dialed_peers<'a>(
             Some(DialedPeer {
                 host: peer,
                 url: dialed_url(view, peer)?,
-                pid: view
-                    .installation_on_host(peer)?
-                    .process
-                    .map(|process| process.pid),
+                pid: view.installation_on_host(peer)?.process.map(|process| process.pid),
             })
         })
         .collect()
@@ -350,10 +309,7 @@ pub(super) fn dialed_peers<'a>(
 
 /// The tests of a member that is down. None unless a unit starts it as a known user.
 pub fn start_test_request(view: &View, host: &HostName) -> Option<TestRequest> {
-    let installation = Installation {
-        process: None,
-        ..view.installation_on_host(host)?
-    };
+    let installation = Installation { process: None, ..view.installation_on_host(host)? };
     let next = installation
         .next_start()
         .filter(|_| installation.runtime == Runtime::Unit && !installation.has_dynamic_user())?;
@@ -376,17 +332,12 @@ pub fn first_start_request(
     let spec = view.specs.get(host)?;
     if !spec.settings_files.is_empty() {
         // A run only changes single settings in another tool's files, so the flags stay.
-        request
-            .tests
-            .retain(|test| test.subject == Subject::Program);
+        request.tests.retain(|test| test.subject == Subject::Program);
     } else if !is_configured {
         request.tests.clear();
     }
     let parents = |dir: &String| -> Vec<String> {
-        dir.match_indices('/')
-            .skip(1)
-            .map(|(at, _)| dir[..at].to_owned())
-            .collect()
+        dir.match_indices('/').skip(1).map(|(at, _)| dir[..at].to_owned()).collect()
     };
     request.tests.push(HostTest {
         subject: Subject::Data,
@@ -399,14 +350,10 @@ pub fn first_start_request(
 /// The tests of one member in an inspection of `hosts`. None if its process wasn't seen.
 pub fn test_request(view: &View, host: &HostName, hosts: &[HostName]) -> Option<TestRequest> {
     let installation = view.installation_on_host(host)?;
-    let (peers, next) = (
-        dialed_peers(view, host, hosts),
-        installation.inspected_settings(),
-    );
+    let (peers, next) = (dialed_peers(view, host, hosts), installation.inspected_settings());
     let of_peers = PEER_FILES.iter().filter_map(|flag| tls_file(&next, flag));
-    let mut certificates: BTreeSet<_> = of_peers
-        .chain(installation.next_server_certificate())
-        .collect();
+    let mut certificates: BTreeSet<_> =
+        of_peers.chain(installation.next_server_certificate()).collect();
     certificates.retain(|path| !installation.facts.certificates.contains_key(path));
     let has_named_user = installation.is_started_by_unit() && !installation.has_dynamic_user();
     Some(TestRequest {
@@ -420,11 +367,7 @@ pub fn test_request(view: &View, host: &HostName, hosts: &[HostName]) -> Option<
             .map(|next| next.user.clone()),
         endpoints: peers.iter().map(|peer| (&peer.url).into()).collect(),
         certificates: certificates.into_iter().collect(),
-        tests: [
-            installation.serving_tests(),
-            installation.start_tests(&peers),
-        ]
-        .concat(),
+        tests: [installation.serving_tests(), installation.start_tests(&peers)].concat(),
     })
 }
 

@@ -15,12 +15,7 @@ use crate::peer_tls::{PeerCheck, RefusedCertificate, peer_check};
 use crate::view::View;
 
 /// With etcd's default for one of these, a member doesn't find its data, or nobody finds the member.
-const PLACES: [&str; 4] = [
-    "data-dir",
-    "wal-dir",
-    "listen-peer-urls",
-    "listen-client-urls",
-];
+const PLACES: [&str; 4] = ["data-dir", "wal-dir", "listen-peer-urls", "listen-client-urls"];
 
 type Refusal<'a> = &'a dyn Fn(&PeerCheck<'_>) -> Option<RefusedCertificate>;
 
@@ -43,11 +38,7 @@ impl View {
             let answers = match (tried.get(host), self.hosts.get(host)) {
                 (Some(Ok(tried)), _) => self.answers_about(host, hosts, tried, refusal),
                 (Some(Err(error)), _) | (None, Some(Err(error))) => unchecked(error.to_string()),
-                _ if self
-                    .specs
-                    .get(host)
-                    .is_some_and(|spec| !spec.platform().has_own_host()) =>
-                {
+                _ if self.specs.get(host).is_some_and(|spec| !spec.platform().has_own_host()) => {
                     BTreeMap::from([(Subject::Host, Answer::AwaitsPodStart)])
                 }
                 _ if self.is_led(host) => unchecked("its process wasn't found".to_owned()),
@@ -63,16 +54,9 @@ impl View {
         let failure = self
             .installation_on_host(&host)
             .and_then(|found| found.start_failures().into_iter().next());
-        tried
-            .tests
-            .extend(failure.map(|failure| (Subject::Settings, Answer::Bad(failure.what))));
-        tried
-            .tests
-            .retain(|_, answer| matches!(answer, Answer::Bad(_)));
-        self.inspection
-            .get_or_insert_default()
-            .0
-            .insert(host, tried.tests);
+        tried.tests.extend(failure.map(|failure| (Subject::Settings, Answer::Bad(failure.what))));
+        tried.tests.retain(|_, answer| matches!(answer, Answer::Bad(_)));
+        self.inspection.get_or_insert_default().0.insert(host, tried.tests);
     }
 
     fn answers_about(
@@ -86,15 +70,10 @@ impl View {
         let Some(installation) = self.installation_on_host(host) else {
             return answers;
         };
-        for DialedPeer {
-            host: peer, url, ..
-        } in dialed_peers(self, host, hosts)
-        {
+        for DialedPeer { host: peer, url, .. } in dialed_peers(self, host, hosts) {
             let endpoint = Endpoint::from(&url).to_string();
-            let answer = path_answer(
-                &format!("{peer} at {endpoint}"),
-                tried.endpoints.get(&endpoint),
-            );
+            let answer =
+                path_answer(&format!("{peer} at {endpoint}"), tried.endpoints.get(&endpoint));
             if matches!(answer, Answer::Bad(_)) {
                 answers.remove(&Subject::HandshakeWith(peer.clone()));
             }
@@ -110,10 +89,8 @@ impl View {
             if let Some(refused) =
                 peer_check(self, (peer, &demands), (host, &own)).and_then(|check| refusal(&check))
             {
-                let what = format!(
-                    "{} {}, so its peers would refuse it",
-                    refused.file, refused.why
-                );
+                let what =
+                    format!("{} {}, so its peers would refuse it", refused.file, refused.why);
                 answers.insert(Subject::TrustedBy(peer.clone()), Answer::Bad(what));
             }
         }
@@ -142,10 +119,7 @@ fn path_answer(peer: &str, connect: Option<&Connect>) -> Answer {
 }
 
 fn uncovered_address(installation: &Installation<'_>, refusal: Refusal<'_>) -> Option<String> {
-    let (file, host) = (
-        installation.next_server_certificate()?,
-        &installation.spec.host,
-    );
+    let (file, host) = (installation.next_server_certificate()?, &installation.spec.host);
     let certificate = installation.facts.certificates.get(&file)?;
     let refused = refusal(&PeerCheck {
         verifier: host,
@@ -167,9 +141,7 @@ fn settings_answer(installation: &Installation<'_>) -> Answer {
         return unchecked(&format!("its settings can't be read; {BECOME_HELP}"));
     }
     let Some(running) = installation.running_settings() else {
-        return unchecked(&format!(
-            "its process doesn't show its settings; {BECOME_HELP}"
-        ));
+        return unchecked(&format!("its process doesn't show its settings; {BECOME_HELP}"));
     };
     let service = installation.service();
     match installation.runtime {
@@ -201,14 +173,8 @@ fn settings_answer(installation: &Installation<'_>) -> Answer {
     }
     let next = installation.inspected_settings();
     // Only a unit shows all that the process will get.
-    let is_hidden = installation
-        .next_start()
-        .is_some_and(NextStart::is_init_script);
-    changes_answer(
-        running,
-        &next,
-        installation.runtime == Runtime::Unit && !is_hidden,
-    )
+    let is_hidden = installation.next_start().is_some_and(NextStart::is_init_script);
+    changes_answer(running, &next, installation.runtime == Runtime::Unit && !is_hidden)
 }
 
 fn changes_answer(running: &Settings, next: &Settings, is_next_complete: bool) -> Answer {
@@ -226,9 +192,9 @@ fn changes_answer(running: &Settings, next: &Settings, is_next_complete: bool) -
     let changed = next.iter().filter(|(flag, setting)| {
         let value = setting.value.as_str();
         is_literal(value)
-            && running.get(flag).map_or(!value.is_empty(), |now| {
-                now != value && is_public(flag, value)
-            })
+            && running
+                .get(flag)
+                .map_or(!value.is_empty(), |now| now != value && is_public(flag, value))
     });
     let untried: Vec<_> = changed
         .map(|(flag, _)| flag)
@@ -240,10 +206,7 @@ fn changes_answer(running: &Settings, next: &Settings, is_next_complete: bool) -
     if untried.is_empty() {
         return Answer::Good;
     }
-    Answer::Unchecked(format!(
-        "only a restart fully tests the change of {}",
-        untried.join(", ")
-    ))
+    Answer::Unchecked(format!("only a restart fully tests the change of {}", untried.join(", ")))
 }
 
 #[cfg(test)]

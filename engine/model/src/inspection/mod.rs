@@ -109,11 +109,8 @@ impl Baseline {
     /// Whether the answer was good before. If the run has started the member, that start has shown
     /// everything that doesn't involve a peer.
     pub fn is_new(&self, defect: &Defect<'_>) -> bool {
-        let was_inspected = |host| {
-            self.0
-                .get(host)
-                .is_some_and(|known| !known.contains(&Subject::Host))
-        };
+        let was_inspected =
+            |host| self.0.get(host).is_some_and(|known| !known.contains(&Subject::Host));
         match self.0.get(defect.host) {
             Some(known) => {
                 was_inspected(defect.host)
@@ -129,21 +126,15 @@ impl Inspection {
     fn answers(&self) -> impl Iterator<Item = (&HostName, &Subject, &Answer)> {
         let members = self.0.iter();
         members.flat_map(|(host, all)| {
-            all.iter()
-                .map(move |(subject, answer)| (host, subject, answer))
+            all.iter().map(move |(subject, answer)| (host, subject, answer))
         })
     }
 
     pub fn defects(&self) -> impl Iterator<Item = Defect<'_>> {
-        self.answers()
-            .filter_map(|(host, subject, answer)| match answer {
-                Answer::Bad(what) => Some(Defect {
-                    host,
-                    subject,
-                    what,
-                }),
-                Answer::Good | Answer::Unchecked(_) | Answer::AwaitsPodStart => None,
-            })
+        self.answers().filter_map(|(host, subject, answer)| match answer {
+            Answer::Bad(what) => Some(Defect { host, subject, what }),
+            Answer::Good | Answer::Unchecked(_) | Answer::AwaitsPodStart => None,
+        })
     }
 
     /// Notes that the member serves after a run has started its pod, which is the test of that start.
@@ -163,9 +154,7 @@ impl Inspection {
             Answer::AwaitsPodStart => Some((host, POD_NOT_STARTED)),
             Answer::Good | Answer::Bad(_) => None,
         });
-        by_text(reasons)
-            .map(|(hosts, why)| format!("the next start on {hosts}: {why}"))
-            .collect()
+        by_text(reasons).map(|(hosts, why)| format!("the next start on {hosts}: {why}")).collect()
     }
 
     pub fn baseline(&self) -> Baseline {
@@ -173,12 +162,7 @@ impl Inspection {
             let found = all.iter().filter(|(_, answer)| **answer != Answer::Good);
             found.map(|(subject, _)| subject.clone()).collect()
         };
-        Baseline(
-            self.0
-                .iter()
-                .map(|(host, all)| (host.clone(), not_good(all)))
-                .collect(),
-        )
+        Baseline(self.0.iter().map(|(host, all)| (host.clone(), not_good(all))).collect())
     }
 
     /// The verdict of `restartable`. With a baseline, only new defects count.
@@ -188,15 +172,11 @@ impl Inspection {
         });
         if let Some(observed) = describe(defects) {
             let help = "correct that before a member restarts";
-            return Verdict::Violated {
-                observed,
-                help: Some(help.to_owned()),
-            };
+            return Verdict::Violated { observed, help: Some(help.to_owned()) };
         }
         let tested = members.iter().filter_map(|host| self.0.get(host));
-        let passed = tested
-            .filter(|all| all.values().all(|answer| *answer == Answer::Good))
-            .count();
+        let passed =
+            tested.filter(|all| all.values().all(|answer| *answer == Answer::Good)).count();
         let observed = if passed == members.len() {
             format!("{passed} of {passed} members pass the tests of their next start")
         } else {
@@ -212,9 +192,7 @@ impl Inspection {
 /// Names each defect once, with all members that have it. None if there are no defects.
 pub fn describe<'a>(defects: impl Iterator<Item = Defect<'a>>) -> Option<String> {
     let grouped = by_text(defects.map(|defect| (defect.host, defect.what)));
-    let lines: Vec<_> = grouped
-        .map(|(hosts, what)| format!("on {hosts}, {what}"))
-        .collect();
+    let lines: Vec<_> = grouped.map(|(hosts, what)| format!("on {hosts}, {what}")).collect();
     (!lines.is_empty()).then(|| lines.join("; "))
 }
 
@@ -238,10 +216,7 @@ mod tests {
     fn inspection(answers: &[(&str, Subject, Answer)]) -> Inspection {
         let mut all = Inspection::default();
         for (host, subject, answer) in answers {
-            all.0
-                .entry(HostName::new(*host))
-                .or_default()
-                .insert(subject.clone(), answer.clone());
+            all.0.entry(HostName::new(*host)).or_default().insert(subject.clone(), answer.clone());
         }
         all
     }
@@ -274,11 +249,7 @@ mod tests {
             ("stopped", path("good"), false),
         ] {
             let (now, members) = (inspection(&[(host, subject, bad())]), [HostName::new(host)]);
-            assert_eq!(
-                now.verdict(&members, Some(&before)).holds(),
-                !counts,
-                "{now:?}"
-            );
+            assert_eq!(now.verdict(&members, Some(&before)).holds(), !counts, "{now:?}");
             assert!(!now.verdict(&members, None).holds());
             assert!(now.verdict(&[], None).holds());
         }

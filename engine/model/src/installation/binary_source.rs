@@ -98,9 +98,7 @@ pub fn how_to_install(view: &View, host: &HostName) -> String {
 
 /// Whether a package may have installed the host's etcd, so that its packages have to be read.
 pub fn may_be_packaged(facts: &HostFacts) -> bool {
-    let binary = facts
-        .tool("etcd")
-        .and_then(|etcd| facts.binaries.binary_of(&etcd.path));
+    let binary = facts.tool("etcd").and_then(|etcd| facts.binaries.binary_of(&etcd.path));
     binary.is_some_and(|path| PACKAGED_FILES.contains(&facts.binaries.resolve(path)))
 }
 
@@ -144,9 +142,5 @@ fn judge<'a>(host: &'a HostName, member: &Installation<'a>, arch: &str) -> Optio
     if facts.arch != arch {
         return Some(Err(Hindrance::Architecture(&facts.arch)));
     }
-    Some(Ok(Donor {
-        host,
-        facts,
-        version: Version::parse(&etcd.version)?,
-    }))
+    Some(Ok(Donor { host, facts, version: Version::parse(&etcd.version)? }))
 }

@@ -19,17 +19,11 @@ const PLACE: [&str; 2] = ["etcd_address", "etcd_client_port"];
 
 impl MemberSpec {
     pub fn client_endpoint(&self) -> Endpoint {
-        Endpoint {
-            address: self.address.clone(),
-            port: self.client_port,
-        }
+        Endpoint { address: self.address.clone(), port: self.client_port }
     }
 
     pub fn peer_endpoint(&self) -> Endpoint {
-        Endpoint {
-            address: self.peer_address().to_owned(),
-            port: self.peer_port,
-        }
+        Endpoint { address: self.peer_address().to_owned(), port: self.peer_port }
     }
 }
 
@@ -49,16 +43,11 @@ impl View {
             return None;
         }
         let mut found = member.clone();
-        PLACE
-            .iter()
-            .for_each(|variable| found.origins.remove(variable));
+        PLACE.iter().for_each(|variable| found.origins.remove(variable));
         use_variables(&mut found, &installation);
         let is_unnamed = matches!(
             self.cluster.members.get(&member.host),
-            Some(MemberProbe::Silent {
-                cause: SilentCause::CertificateUntrusted,
-                ..
-            })
+            Some(MemberProbe::Silent { cause: SilentCause::CertificateUntrusted, .. })
         );
         let is_reached = !is_unnamed && found.client_url() == member.client_url();
         // There, `etcd_address` may only say how to reach the member.
@@ -74,10 +63,7 @@ impl View {
             found.address = advertised_address(&found, settings).unwrap_or(found.address);
         }
         let runs_at = found.client_endpoint();
-        for variable in PLACE
-            .into_iter()
-            .filter(|variable| member.is_declared(variable))
-        {
+        for variable in PLACE.into_iter().filter(|variable| member.is_declared(variable)) {
             found.set_found(variable, member.found_value(variable));
             found.found.remove(variable);
         }
@@ -98,19 +84,12 @@ impl View {
 fn advertised_address(spec: &MemberSpec, settings: &Settings) -> Option<String> {
     let urls = settings.list(ADVERTISED).filter_map(EndpointUrl::parse);
     let served = urls.filter(|url| {
-        let there = MemberSpec {
-            address: url.host.clone(),
-            ..spec.clone()
-        };
+        let there = MemberSpec { address: url.host.clone(), ..spec.clone() };
         url.port == spec.client_port
             && !url.is_wildcard()
             && address_difference(&there, settings).is_none()
     });
-    Some(
-        served
-            .min_by_key(|url| (url.host != spec.address, url.is_loopback()))?
-            .host,
-    )
+    Some(served.min_by_key(|url| (url.host != spec.address, url.is_loopback()))?.host)
 }
 
 /// How the client URLs in another tool's settings change.
@@ -126,22 +105,14 @@ pub struct ClientMove {
 impl ClientMove {
     /// Flags with their new values.
     pub fn settings(&self, old: &Settings) -> Vec<(String, String)> {
-        let flags = [
-            ADVERTISED,
-            LISTEN,
-            "listen-client-http-urls",
-            "listen-metrics-urls",
-        ];
+        let flags = [ADVERTISED, LISTEN, "listen-client-http-urls", "listen-metrics-urls"];
         // etcd only advertises its default URL as long as no listener is set, and doesn't start otherwise.
         let before = |flag| match old.value(flag) {
             "" if flag == ADVERTISED => old.value(LISTEN),
             value => value,
         };
         let values = flags.map(|flag| (flag.to_owned(), self.moved(flag, before(flag))));
-        values
-            .into_iter()
-            .filter(|(flag, value)| value != old.value(flag))
-            .collect()
+        values.into_iter().filter(|(flag, value)| value != old.value(flag)).collect()
     }
 
     fn moved(&self, flag: &str, value: &str) -> String {
@@ -151,10 +122,7 @@ impl ClientMove {
             self.listen_address.to_string()
         };
         let is_new_address = self.from.address != self.to.address;
-        let is_local = value
-            .split(',')
-            .filter_map(EndpointUrl::parse)
-            .all(|url| url.is_loopback());
+        let is_local = value.split(',').filter_map(EndpointUrl::parse).all(|url| url.is_loopback());
         let is_old = |url: &EndpointUrl| {
             let is_behind_name = flag != ADVERTISED && self.from.address.parse::<IpAddr>().is_err();
             url.host == self.from.address || is_behind_name
@@ -167,19 +135,9 @@ impl ClientMove {
                 urls.push(written.to_owned());
                 continue;
             };
-            let port = if url.port == self.from.port {
-                self.to.port
-            } else {
-                url.port
-            };
+            let port = if url.port == self.from.port { self.to.port } else { url.port };
             let at = |address: &str, port| {
-                format!(
-                    "{scheme}://{}",
-                    Endpoint {
-                        address: address.to_owned(),
-                        port
-                    }
-                )
+                format!("{scheme}://{}", Endpoint { address: address.to_owned(), port })
             };
             let is_specific = !url.is_loopback() && !url.is_wildcard();
             let moves =

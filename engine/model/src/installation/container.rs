@@ -18,9 +18,7 @@ pub(super) fn use_container(found: &mut MemberSpec, installation: &Installation<
     let set = |found: &mut MemberSpec, variable, value| {
         if found.origins.get(variable).is_none() {
             found.set_found(variable, value);
-            found
-                .origins
-                .insert(variable, format!("the container {name}"));
+            found.origins.insert(variable, format!("the container {name}"));
         }
     };
     if found.container.is_none() {
@@ -33,33 +31,19 @@ pub(super) fn use_container(found: &mut MemberSpec, installation: &Installation<
     let mut published = facts.network.published.iter();
     let published =
         published.find(|(outer, inner)| *outer == found.client_port && ports.contains(inner));
-    let own = ports
-        .iter()
-        .find(|port| **port == found.client_port)
-        .or(ports.first());
-    found.container_port = published
-        .map(|(_, inner)| inner)
-        .or(own)
-        .copied()
-        .filter(|_| !facts.network.is_hosts);
+    let own = ports.iter().find(|port| **port == found.client_port).or(ports.first());
+    found.container_port =
+        published.map(|(_, inner)| inner).or(own).copied().filter(|_| !facts.network.is_hosts);
     let is_hidden = found.container_port.is_some() && published.is_none();
-    if let Some(port) = found
-        .container_port
-        .filter(|port| is_hidden && *port != found.client_port)
+    if let Some(port) = found.container_port.filter(|port| is_hidden && *port != found.client_port)
     {
         set(found, "etcd_client_port", port.to_string());
     }
     // Its certificate is for the name that its clients use.
     if is_hidden || found.container.as_ref() == Some(&found.address) {
-        let mut urls = settings
-            .list("advertise-client-urls")
-            .filter_map(EndpointUrl::parse);
+        let mut urls = settings.list("advertise-client-urls").filter_map(EndpointUrl::parse);
         let url = urls.find(|url| !url.is_wildcard());
-        set(
-            found,
-            "etcd_address",
-            url.map_or("127.0.0.1".to_owned(), |url| url.host),
-        );
+        set(found, "etcd_address", url.map_or("127.0.0.1".to_owned(), |url| url.host));
     }
 }
 
@@ -77,10 +61,7 @@ pub(super) fn keep_script_values(
         return;
     }
     let variables = ["etcd_name", "etcd_data_dir", "etcd_scheme"];
-    for variable in variables
-        .into_iter()
-        .chain(has_peers.then_some("etcd_peer_address"))
-    {
+    for variable in variables.into_iter().chain(has_peers.then_some("etcd_peer_address")) {
         keep_value(found, variable, &facts.container.name);
     }
 }
@@ -133,15 +114,8 @@ impl View {
 impl<'a> Installation<'a> {
     /// Why this stop or start of the member's container would go wrong.
     pub(super) fn container_hazard(&self, action: &Action) -> Option<Hazard> {
-        let (
-            Runtime::Container(facts),
-            Action::Container {
-                state,
-                is_held,
-                join,
-                ..
-            },
-        ) = (self.runtime, action)
+        let (Runtime::Container(facts), Action::Container { state, is_held, join, .. }) =
+            (self.runtime, action)
         else {
             return None;
         };
@@ -161,11 +135,7 @@ impl<'a> Installation<'a> {
         };
         let problem = (facts.stop_problem.clone().filter(|_| stops))
             .or_else(|| facts.hold_problem.clone().filter(|_| holds))
-            .or_else(|| {
-                join.as_deref()
-                    .is_some_and(lacks_settings)
-                    .then(cannot_join)
-            })?;
+            .or_else(|| join.as_deref().is_some_and(lacks_settings).then(cannot_join))?;
         Some(Hazard {
             host: self.spec.host.clone(),
             what: problem.what,
@@ -204,10 +174,7 @@ impl HostFacts {
 
     /// Why nothing more can be said about a member that doesn't answer, if its container is the reason.
     pub fn container_doubt(&self) -> Option<&ContainerObstacle> {
-        let found = self
-            .container_obstacle
-            .as_ref()
-            .or(self.container_trace.as_ref());
+        let found = self.container_obstacle.as_ref().or(self.container_trace.as_ref());
         found.filter(|obstacle| obstacle.explains_silence)
     }
 }

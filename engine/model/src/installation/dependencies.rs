@@ -72,19 +72,11 @@ fn needs(settings: &Settings, data_dir: Option<&str>) -> Vec<(String, Need)> {
         all.push((dir.to_owned(), Need::Directory));
         all.push((format!("{dir}/member"), Need::Tree));
     }
-    all.extend(
-        settings
-            .get("wal-dir")
-            .map(|dir| (dir.to_owned(), Need::Tree)),
-    );
-    let peers = settings
-        .get("initial-cluster")
-        .unwrap_or_default()
-        .split(',');
+    all.extend(settings.get("wal-dir").map(|dir| (dir.to_owned(), Need::Tree)));
+    let peers = settings.get("initial-cluster").unwrap_or_default().split(',');
     let peers = peers.filter_map(|peer| Some(peer.split_once('=')?.1));
-    let mut urls = peers
-        .chain(settings.list("initial-advertise-peer-urls"))
-        .filter_map(EndpointUrl::parse);
+    let mut urls =
+        peers.chain(settings.list("initial-advertise-peer-urls")).filter_map(EndpointUrl::parse);
     if urls.any(|url| url.ip().is_none() && !url.is_loopback()) {
         all.extend(RESOLVER_FILES.map(|file| (file.to_owned(), Need::Resolver)));
     }
@@ -96,11 +88,7 @@ fn needs(settings: &Settings, data_dir: Option<&str>) -> Vec<(String, Need)> {
 fn with_real_path(facts: &HostFacts, path: &str) -> Vec<String> {
     let real = Path::new(path).ancestors().find_map(|above| {
         let above = above.to_str()?;
-        Some(format!(
-            "{}{}",
-            facts.real_paths.get(above)?,
-            &path[above.len()..]
-        ))
+        Some(format!("{}{}", facts.real_paths.get(above)?, &path[above.len()..]))
     });
     [path.to_owned()].into_iter().chain(real).collect()
 }
@@ -140,11 +128,8 @@ impl HostFacts {
 
 impl EtcdProcess {
     fn starts_with_file(&self, facts: &HostFacts, path: &str) -> bool {
-        let mut files = facts
-            .start_files
-            .iter()
-            .map(String::as_str)
-            .chain(self.settings.get(CONFIG_FILE));
+        let mut files =
+            facts.start_files.iter().map(String::as_str).chain(self.settings.get(CONFIG_FILE));
         // A new drop-in, or a unit file that takes precedence.
         matches!(&self.launcher, Launcher::Unit(unit) if path.contains(&format!("/{unit}.service")))
             || files.any(|file| {
@@ -167,10 +152,7 @@ impl EtcdProcess {
             }
             Resource::System(change) => match change {
                 SystemChange::Sysctl { .. } => (Reach::Surroundings, "the kernel's settings"),
-                SystemChange::Package {
-                    change: PackageChange::Refresh,
-                    ..
-                } => return None,
+                SystemChange::Package { change: PackageChange::Refresh, .. } => return None,
                 // A package's scripts may restart any service.
                 SystemChange::Package { .. } => (Reach::Surroundings, "the host's packages"),
                 // A running etcd notices neither a new user nor a new binary.
@@ -204,14 +186,7 @@ impl Installation<'_> {
             })
         {
             let is_gone = state == FileState::Absent;
-            (
-                if is_gone {
-                    Reach::Stops
-                } else {
-                    Reach::Restarts
-                },
-                path,
-            )
+            (if is_gone { Reach::Stops } else { Reach::Restarts }, path)
         } else {
             return self.process?.dependency_on(self.facts, resource);
         };
@@ -223,19 +198,10 @@ impl Installation<'_> {
         let none = Default::default();
         let dependents = self.facts.dependents.get(name).unwrap_or(&none);
         let ends_member = self.ends_with_unit(name)
-            || dependents
-                .stop_with
-                .iter()
-                .any(|unit| self.ends_with_unit(unit));
-        let conflicts = dependents
-            .stop_at_start
-            .iter()
-            .any(|unit| self.ends_with_unit(unit));
+            || dependents.stop_with.iter().any(|unit| self.ends_with_unit(unit));
+        let conflicts = dependents.stop_at_start.iter().any(|unit| self.ends_with_unit(unit));
         let is_needed = self.depends_on_unit(name)
-            || dependents
-                .start_after
-                .iter()
-                .any(|unit| self.depends_on_unit(unit));
+            || dependents.start_after.iter().any(|unit| self.depends_on_unit(unit));
         match state {
             ServiceState::Stopped if ends_member => Some(Reach::Stops),
             ServiceState::Restarted if ends_member => Some(Reach::Restarts),
@@ -251,14 +217,10 @@ impl Installation<'_> {
 
     /// Whom the member acts as. None if nothing shows that.
     pub fn account(&self) -> Option<Account> {
-        let measured = self
-            .process
-            .and_then(|etcd| self.facts.accounts.get(&etcd.pid));
+        let measured = self.process.and_then(|etcd| self.facts.accounts.get(&etcd.pid));
         let is_named = self.runtime == Runtime::Unit && !self.has_dynamic_user();
         let named = self.next_start().filter(|_| is_named);
-        measured
-            .cloned()
-            .or_else(|| Some(Account::named(&named?.user)))
+        measured.cloned().or_else(|| Some(Account::named(&named?.user)))
     }
 
     /// What the member couldn't use once `path` is as in `after`, although it could in `before`. If
@@ -280,10 +242,7 @@ impl Installation<'_> {
         };
         let settings = settings.or_else(|| self.running_settings())?;
         let mut all = needs(settings, Some(&self.spec.data_dir));
-        all.extend(
-            self.unit_program()
-                .map(|etcd| (etcd.to_owned(), Need::AtStart(ENTER))),
-        );
+        all.extend(self.unit_program().map(|etcd| (etcd.to_owned(), Need::AtStart(ENTER))));
         let (was, is_dir) = (access(before, path), is_directory(after, path));
         let Some(now @ (owner, _, mode)) = access(after, path) else {
             let (needed, _) = all
@@ -305,10 +264,7 @@ impl Installation<'_> {
 
 fn is_directory(facts: &HostFacts, path: &str) -> bool {
     facts.dirs.get(path).is_some_and(|dir| dir.exists)
-        || facts
-            .files
-            .get(path)
-            .is_some_and(|file| file.kind == FileKind::Dir)
+        || facts.files.get(path).is_some_and(|file| file.kind == FileKind::Dir)
 }
 
 /// The owner, the group and the mode of a directory or a regular file.
@@ -334,39 +290,20 @@ mod tests {
             data_dir: Some("/var/lib/etcd".to_owned()),
             ..EtcdProcess::default()
         };
-        let links = links
-            .iter()
-            .map(|(from, to)| ((*from).to_owned(), (*to).to_owned()));
-        let facts = HostFacts {
-            real_paths: links.collect(),
-            ..HostFacts::default()
-        };
+        let links = links.iter().map(|(from, to)| ((*from).to_owned(), (*to).to_owned()));
+        let facts = HostFacts { real_paths: links.collect(), ..HostFacts::default() };
         let state = FileState::Absent;
-        etcd.dependency_on(&facts, Resource::File { path, state })
-            .is_some()
+        etcd.dependency_on(&facts, Resource::File { path, state }).is_some()
     }
 
     #[test]
     fn a_member_depends_on_the_paths_in_its_settings_and_on_those_above() {
-        let flags = [
-            "--key-file=/etc/ssl/etcd/key",
-            "--wal-dir=/wal",
-            "--config-file=/srv/etcd.yml",
-        ];
-        for path in [
-            "/etc/ssl/etcd/key",
-            "/etc/ssl",
-            "/var/lib/etcd/member/snap",
-            "/wal/1.wal",
-        ] {
+        let flags =
+            ["--key-file=/etc/ssl/etcd/key", "--wal-dir=/wal", "--config-file=/srv/etcd.yml"];
+        for path in ["/etc/ssl/etcd/key", "/etc/ssl", "/var/lib/etcd/member/snap", "/wal/1.wal"] {
             assert!(depends_on(&flags, &[], path), "{path}");
         }
-        let others = [
-            "/etc/ssl/etcd/key.old",
-            "/etc/ssl/et",
-            "/var/lib/etcd/notes",
-            "/etc/hosts",
-        ];
+        let others = ["/etc/ssl/etcd/key.old", "/etc/ssl/et", "/var/lib/etcd/notes", "/etc/hosts"];
         for path in others.into_iter().chain(["/srv/etcd.yml"]) {
             assert!(!depends_on(&flags, &[], path), "{path}");
         }
@@ -374,35 +311,21 @@ mod tests {
 
     #[test]
     fn the_files_of_the_next_start_concern_etcd() {
-        let etcd = EtcdProcess {
-            launcher: Launcher::Unit("kv".to_owned()),
-            ..EtcdProcess::default()
-        };
+        let etcd =
+            EtcdProcess { launcher: Launcher::Unit("kv".to_owned()), ..EtcdProcess::default() };
         let facts = HostFacts {
             etcd_processes: vec![etcd],
             start_files: ["/opt/kv/env".to_owned()].into(),
             ..HostFacts::default()
         };
-        let concerns = |path| {
-            facts.concerns_etcd(Resource::File {
-                path,
-                state: FileState::Absent,
-            })
-        };
+        let concerns =
+            |path| facts.concerns_etcd(Resource::File { path, state: FileState::Absent });
         assert!(
-            [
-                "/opt/kv/env",
-                "/opt/kv",
-                "/etc/systemd/system/kv.service.d/a.conf"
-            ]
-            .into_iter()
-            .all(concerns)
-        );
-        assert!(
-            !["/opt/kv/notes", "/etc/systemd/system/mykv.service"]
+            ["/opt/kv/env", "/opt/kv", "/etc/systemd/system/kv.service.d/a.conf"]
                 .into_iter()
-                .any(concerns)
+                .all(concerns)
         );
+        assert!(!["/opt/kv/notes", "/etc/systemd/system/mykv.service"].into_iter().any(concerns));
         assert!(
             facts.concerns_etcd(Resource::Unknown)
                 && !HostFacts::default().concerns_etcd(Resource::Unknown)
@@ -412,34 +335,14 @@ mod tests {
     #[test]
     fn links_are_followed_on_both_sides() {
         let flags = ["--key-file=/etc/live/key"];
-        assert!(depends_on(
-            &flags,
-            &[("/etc/live/key", "/srv/archive/key1")],
-            "/srv/archive"
-        ));
-        assert!(depends_on(
-            &flags,
-            &[("/opt/pki", "/etc/live")],
-            "/opt/pki/key"
-        ));
-        assert!(depends_on(
-            &[],
-            &[("/var/lib/etcd", "/data/etcd")],
-            "/data/etcd/member/wal"
-        ));
+        assert!(depends_on(&flags, &[("/etc/live/key", "/srv/archive/key1")], "/srv/archive"));
+        assert!(depends_on(&flags, &[("/opt/pki", "/etc/live")], "/opt/pki/key"));
+        assert!(depends_on(&[], &[("/var/lib/etcd", "/data/etcd")], "/data/etcd/member/wal"));
     }
 
     #[test]
     fn only_peers_with_names_need_the_resolver() {
-        assert!(depends_on(
-            &["--initial-cluster=a=https://etcd1:2380"],
-            &[],
-            "/etc/hosts"
-        ));
-        assert!(!depends_on(
-            &["--initial-cluster=a=https://10.0.0.1:2380"],
-            &[],
-            "/etc/hosts"
-        ));
+        assert!(depends_on(&["--initial-cluster=a=https://etcd1:2380"], &[], "/etc/hosts"));
+        assert!(!depends_on(&["--initial-cluster=a=https://10.0.0.1:2380"], &[], "/etc/hosts"));
     }
 }

@@ -50,21 +50,12 @@ fn differences_with(
     installation: &Installation<'_>,
     next: Option<&NextStart>,
 ) -> Vec<SettingDifference> {
-    let Installation {
-        spec,
-        facts,
-        runtime,
-        process: running,
-        ..
-    } = *installation;
+    let Installation { spec, facts, runtime, process: running, .. } = *installation;
     let mut found: Vec<SettingDifference> = Vec::new();
     let mut add = |more: Vec<SettingDifference>| {
         for difference in more {
             let subject = |d: &SettingDifference| {
-                (
-                    d.variable,
-                    d.variable.is_none().then(|| d.inventory.clone()),
-                )
+                (d.variable, d.variable.is_none().then(|| d.inventory.clone()))
             };
             if !found.iter().any(|d| subject(d) == subject(&difference)) {
                 found.push(difference);
@@ -93,11 +84,7 @@ fn differences_with(
     let is_own_unit = matches!(runtime, Runtime::Container(_))
         || is_pod
         || launcher.is_none_or(|launcher| *launcher == Launcher::Unit(spec.unit.clone()));
-    let found_there = if is_own_unit {
-        [next, process]
-    } else {
-        [process, next]
-    };
+    let found_there = if is_own_unit { [next, process] } else { [process, next] };
     found_there.into_iter().flatten().for_each(&mut add);
     if runtime == Runtime::Process
         && let Some(file) = facts.files.get(&spec.config)
@@ -183,9 +170,7 @@ fn settings_differences(spec: &MemberSpec, settings: &Settings) -> Vec<SettingDi
         let source = settings.source("data-dir");
         found.push(spec.differs("etcd_data_dir", &spec.data_dir, &data_dir, source));
     }
-    let certificate = settings
-        .get("cert-file")
-        .and_then(|path| path.rsplit_once('/'));
+    let certificate = settings.get("cert-file").and_then(|path| path.rsplit_once('/'));
     if let Some((dir, _)) = certificate.filter(|(dir, _)| *dir != spec.pki_dir) {
         let source = settings.source("cert-file");
         found.push(spec.differs("etcd_pki_dir", &spec.pki_dir, dir, source));
@@ -221,26 +206,15 @@ pub(crate) fn address_difference(
     let found = settings.value("listen-client-urls");
     let differs = |variable, inventory: &str, value: Option<String>| SettingDifference {
         value,
-        ..spec.differs(
-            variable,
-            inventory,
-            found,
-            settings.source("listen-client-urls"),
-        )
+        ..spec.differs(variable, inventory, found, settings.source("listen-client-urls"))
     };
     // Others can reach this one, if there is any.
     let main = urls.iter().find(|url| !url.is_loopback()).or(urls.first());
-    let on_port = || {
-        urls.iter()
-            .filter(|url| url.port == spec.container_port.unwrap_or(spec.client_port))
-    };
+    let on_port =
+        || urls.iter().filter(|url| url.port == spec.container_port.unwrap_or(spec.client_port));
     if on_port().next().is_none() {
         let value = main.map(|url| url.port.to_string());
-        return Some(differs(
-            "etcd_client_port",
-            &spec.client_port.to_string(),
-            value,
-        ));
+        return Some(differs("etcd_client_port", &spec.client_port.to_string(), value));
     }
     let scheme = spec.scheme.to_string();
     if !spec.switches_to_tls && !on_port().any(|url| url.scheme.as_ref() == Some(&scheme)) {
@@ -248,11 +222,8 @@ pub(crate) fn address_difference(
         return Some(differs("etcd_scheme", &scheme, value));
     }
     // A host name could be any address, and a container's own address is looked up.
-    let expected = spec
-        .address
-        .parse::<std::net::IpAddr>()
-        .ok()
-        .filter(|_| spec.container_port.is_none())?;
+    let expected =
+        spec.address.parse::<std::net::IpAddr>().ok().filter(|_| spec.container_port.is_none())?;
     let reaches = |url: &EndpointUrl| match url.ip() {
         Some(ip) => ip == expected || ip.is_unspecified() || spec.former_addresses.contains(&ip),
         None => !url.is_loopback() || expected.is_loopback(),
@@ -263,17 +234,14 @@ pub(crate) fn address_difference(
             || addresses_in(settings, "advertise-client-urls").any(|ip| ip == expected)
     });
     let is_reachable = is_translated || on_port().any(reaches);
-    let value = on_port()
-        .find(|url| !url.is_loopback())
-        .or(on_port().next());
+    let value = on_port().find(|url| !url.is_loopback()).or(on_port().next());
     let value = value.map(|url| url.host.clone());
     (!is_reachable).then(|| differs("etcd_address", &spec.address, value))
 }
 
 pub(crate) fn client_urls(settings: &Settings) -> Vec<EndpointUrl> {
     let urls = settings.value("listen-client-urls").split(',');
-    urls.filter_map(|url| EndpointUrl::parse(url.trim()))
-        .collect()
+    urls.filter_map(|url| EndpointUrl::parse(url.trim())).collect()
 }
 
 impl MemberSpec {

@@ -60,12 +60,10 @@ impl View {
             .collect();
         let running = || found.values().filter(|(_, is_running)| *is_running);
         // In a cluster that is down, the stopped members show what a new one should look like.
-        let examples = found
-            .values()
-            .filter(|(member, is_running)| match running().next() {
-                Some(_) => *is_running,
-                None => self.is_installed(member, std::iter::empty()),
-            });
+        let examples = found.values().filter(|(member, is_running)| match running().next() {
+            Some(_) => *is_running,
+            None => self.is_installed(member, std::iter::empty()),
+        });
         let installed = self.specs.keys().map(|host| {
             if self.specs[host].is_pod {
                 return (host.clone(), self.member_in_pod(&self.specs[host]));
@@ -76,9 +74,7 @@ impl View {
             });
             let new = || {
                 let mut member = like_others(&declared[host], examples.clone().map(|(m, _)| m));
-                member
-                    .settings_files
-                    .extend(self.new_manifest(&member, others.clone()));
+                member.settings_files.extend(self.new_manifest(&member, others.clone()));
                 member
             };
             let mut member = found.map_or_else(new, |(member, _)| member.clone());
@@ -96,9 +92,7 @@ impl View {
 
     /// Whether a member without data would join others with a peer URL that they can't use.
     fn is_new_on_loopback(&self, member: &MemberSpec) -> bool {
-        let data = self
-            .facts(&member.host)
-            .and_then(|facts| facts.data_dirs.get(&member.data_dir));
+        let data = self.facts(&member.host).and_then(|facts| facts.data_dirs.get(&member.data_dir));
         self.specs.len() > 1
             && is_loopback(&member.peer_url())
             && data.is_some_and(|data| !data.exists || data.empty)
@@ -114,10 +108,7 @@ impl View {
         let Some(facts) = self.facts(&member.host) else {
             return true;
         };
-        if Installation::new(member, facts, self)
-            .distribution()
-            .is_some()
-        {
+        if Installation::new(member, facts, self).distribution().is_some() {
             return true;
         }
         let data = facts.data_dirs.get(&member.data_dir);
@@ -130,10 +121,8 @@ impl View {
         }
         let files = &member.settings_files;
         // A package's own file has the same path as the others', but only loopback URLs.
-        let is_configured = service
-            .next_start
-            .as_ref()
-            .is_none_or(|next| has_member_settings(&next.settings));
+        let is_configured =
+            service.next_start.as_ref().is_none_or(|next| has_member_settings(&next.settings));
         let is_like_others =
             is_configured && !files.is_empty() && running.any(|m| m.settings_files == *files);
         let belongs = match self.cluster.membership() {
@@ -220,9 +209,7 @@ impl View {
     ) -> Option<String> {
         let dir = self.facts(&member.host)?.static_pod_dir.as_ref()?;
         others.find(|other| {
-            let runtime = self
-                .installation_on_host(&other.host)
-                .map(|found| found.runtime);
+            let runtime = self.installation_on_host(&other.host).map(|found| found.runtime);
             matches!(runtime, Some(Runtime::StaticPod(_)))
         })?;
         Some(format!("{dir}/{}.yaml", member.unit))
@@ -230,9 +217,7 @@ impl View {
 
     /// The list in which a host's member id means that member. Clusters of one may share their ids.
     fn member_list_for(&self, host: &HostName) -> &[Member] {
-        let twin = self
-            .status_of(host)
-            .filter(|status| self.cluster.has_twin(status));
+        let twin = self.status_of(host).filter(|status| self.cluster.has_twin(status));
         let own = twin.and_then(|status| status.members.as_deref());
         own.or(self.cluster.membership()).unwrap_or_default()
     }
@@ -329,9 +314,7 @@ fn use_files(found: &mut MemberSpec, installation: &Installation<'_>) {
 /// The directory of the etcd that the unit starts, if the probe found no etcd or another one.
 fn unit_bin_dir(installation: &Installation<'_>) -> Option<String> {
     let Installation { spec, facts, .. } = installation;
-    let program = installation
-        .unit_program()
-        .filter(|_| spec.bin_dir.is_none())?;
+    let program = installation.unit_program().filter(|_| spec.bin_dir.is_none())?;
     let dir = program.strip_suffix("/etcd")?;
     let binaries = &facts.binaries;
     let is_removed = PATH_DIRS.contains(&dir) && !binaries.etcd_files.contains_key(program);
@@ -355,11 +338,7 @@ fn foreign_files(spec: &MemberSpec, facts: &HostFacts, next: &NextStart) -> Vec<
     if is_own_layout && !is_foreign(&spec.config) && !is_foreign(&unit) {
         return Vec::new();
     }
-    next.launch_files
-        .iter()
-        .chain(&next.files)
-        .cloned()
-        .collect()
+    next.launch_files.iter().chain(&next.files).cloned().collect()
 }
 
 /// A member that isn't installed yet, with what all others have in common.
@@ -380,10 +359,9 @@ fn like_others<'a>(
             member.origins.insert(variable, source);
         }
     }
-    for (name, folder, scheme) in [
-        ("server.crt", "client", member.scheme),
-        ("peer.crt", "peer", member.peer_scheme()),
-    ] {
+    for (name, folder, scheme) in
+        [("server.crt", "client", member.scheme), ("peer.crt", "peer", member.peer_scheme())]
+    {
         let mut others = others.clone().peekable();
         if scheme == Scheme::Https
             && others.peek().is_some()
@@ -398,7 +376,5 @@ fn like_others<'a>(
 /// Notes where `auto-tls` makes etcd keep its own certificate.
 fn use_self_signed(member: &mut MemberSpec, name: &str, folder: &str) {
     let path = format!("{}/fixtures/{folder}/cert.pem", member.data_dir);
-    member
-        .pki_files
-        .insert(format!("{SELF_SIGNED}{name}"), path);
+    member.pki_files.insert(format!("{SELF_SIGNED}{name}"), path);
 }

@@ -83,10 +83,7 @@ impl Server {
             return true;
         }
         // People install etcd's package only to get etcdctl. Its unit has no member's settings.
-        let next_start = facts
-            .services
-            .get(&spec.unit)
-            .and_then(|unit| unit.next_start.as_ref());
+        let next_start = facts.services.get(&spec.unit).and_then(|unit| unit.next_start.as_ref());
         let has_own_unit = next_start.is_some_and(|next| has_member_settings(&next.settings));
         !has_own_unit && spec.client_port == DEFAULT_CLIENT_PORT
     }
@@ -110,9 +107,7 @@ impl Distribution {
     }
 
     pub fn from_unit(unit: &str) -> Option<Self> {
-        [Self::K3s, Self::Rke2, Self::K0s]
-            .into_iter()
-            .find(|known| known.unit() == unit)
+        [Self::K3s, Self::Rke2, Self::K0s].into_iter().find(|known| known.unit() == unit)
     }
 
     /// The distribution that a member belongs to, if any.
@@ -150,29 +145,19 @@ impl MemberSpec {
 
 impl<'a> Installation<'a> {
     pub const fn distribution(&self) -> Option<Distribution> {
-        if let Runtime::Embedded(distribution) = self.runtime {
-            Some(distribution)
-        } else {
-            None
-        }
+        if let Runtime::Embedded(distribution) = self.runtime { Some(distribution) } else { None }
     }
 
     /// The server that runs this member, if its files could be read.
     pub fn server(&self) -> Option<&'a Server> {
         self.distribution()?;
-        self.facts
-            .server
-            .as_ref()
-            .filter(|server| server.unreadable.is_none())
+        self.facts.server.as_ref().filter(|server| server.unreadable.is_none())
     }
 
     /// The file with the token that encrypts the cluster's CAs within etcd.
     pub fn token_file(&self) -> Option<String> {
         self.distribution()?;
-        Some(format!(
-            "{}/token",
-            self.spec.data_dir.strip_suffix("/db/etcd")?
-        ))
+        Some(format!("{}/token", self.spec.data_dir.strip_suffix("/db/etcd")?))
     }
 
     /// Why the host has no etcd, if a distribution there keeps its data elsewhere.

@@ -31,28 +31,22 @@ impl Hazard {
     /// The refusal for these hazards, if there are any.
     pub fn verdict(hazards: &[Self]) -> Option<Verdict> {
         let (mut whats, mut helps) = (Vec::new(), Vec::new());
-        for Self {
-            host, what, help, ..
-        } in hazards
-        {
+        for Self { host, what, help, .. } in hazards {
             whats.push(format!("`{host}`: {what}"));
             if !helps.contains(&help.as_str()) {
                 helps.push(help.as_str());
             }
         }
-        (!hazards.is_empty()).then(|| Verdict::Violated {
-            observed: whats.join("; "),
-            help: Some(helps.join("; ")),
-        })
+        (!hazards.is_empty())
+            .then(|| Verdict::Violated { observed: whats.join("; "), help: Some(helps.join("; ")) })
     }
 
     /// The kubelet runs every file in its directory whose name doesn't start with a dot.
     pub(super) fn of_pod(host: &HostName, pod: &StaticPodFacts) -> Option<Self> {
         if pod.moved_by_hand.len() > 1 {
             let files = pod.moved_by_hand.iter();
-            let files: Vec<_> = files
-                .map(|file| format!("{} ({})", file.path, time(file.modified_s)))
-                .collect();
+            let files: Vec<_> =
+                files.map(|file| format!("{} ({})", file.path, time(file.modified_s))).collect();
             return Some(Self {
                 host: host.clone(),
                 what: format!(
@@ -74,11 +68,7 @@ impl Hazard {
             help: "move copies of manifests out of the kubelet's directory".to_owned(),
             command: Some(format!(
                 "mv --backup=numbered -t /root {}",
-                pod.copies
-                    .iter()
-                    .map(|path| quote(path))
-                    .collect::<Vec<_>>()
-                    .join(" ")
+                pod.copies.iter().map(|path| quote(path)).collect::<Vec<_>>().join(" ")
             )),
         })
     }
@@ -183,14 +173,9 @@ impl Installation<'_> {
 
     fn bad_timing(&self, settings: &Settings) -> Option<Hazard> {
         let ms = |flag, default| {
-            settings
-                .get(flag)
-                .map_or(Some(default), |text| text.parse::<u64>().ok())
+            settings.get(flag).map_or(Some(default), |text| text.parse::<u64>().ok())
         };
-        let (heartbeat, election) = (
-            ms("heartbeat-interval", 100)?,
-            ms("election-timeout", 1000)?,
-        );
+        let (heartbeat, election) = (ms("heartbeat-interval", 100)?, ms("election-timeout", 1000)?);
         let what = format!(
             "etcd wouldn't start with `heartbeat-interval={heartbeat}` and `election-timeout={election}`"
         );
@@ -204,9 +189,7 @@ impl Installation<'_> {
         let settings = self.start_settings();
         let unknown = settings.iter();
         let unknown = unknown.filter(|(flag, _)| FlagClass::of(flag) == FlagClass::Unknown);
-        unknown
-            .map(|(flag, setting)| format!("`{flag}` ({})", setting.source))
-            .collect()
+        unknown.map(|(flag, setting)| format!("`{flag}` ({})", setting.source)).collect()
     }
 
     /// A setting's source names the manifest in the kubelet's directory, even if it was moved away.
@@ -219,12 +202,7 @@ impl Installation<'_> {
     }
 
     fn hazard(&self, what: String, help: impl Into<String>) -> Hazard {
-        Hazard {
-            host: self.spec.host.clone(),
-            what,
-            help: help.into(),
-            command: None,
-        }
+        Hazard { host: self.spec.host.clone(), what, help: help.into(), command: None }
     }
 }
 
@@ -234,10 +212,7 @@ fn turn_off(flag: &str, source: &str) -> Option<String> {
     let (file, line) = source.rsplit_once(':')?;
     let (line, name) = (line.parse::<u32>().ok()?, flag.replace('-', "."));
     let script = format!(r"{line}{{s/({name}[=:]\W*)\w+/\1false/I;t;s/{flag}/&=false/}}");
-    Some(format!(
-        "sed -i -E \"{script}\" {} && {RELOAD}",
-        quote(file)
-    ))
+    Some(format!("sed -i -E \"{script}\" {} && {RELOAD}", quote(file)))
 }
 
 #[cfg(test)]
@@ -248,22 +223,14 @@ mod tests {
     fn the_command_turns_a_flag_off_in_every_format() {
         for (line, expected) in [
             ("- --force-new-cluster", "- --force-new-cluster=false"),
-            (
-                "etcd --force-new-cluster --name a",
-                "etcd --force-new-cluster=false --name a",
-            ),
-            (
-                "ETCD_FORCE_NEW_CLUSTER=\"true\"",
-                "ETCD_FORCE_NEW_CLUSTER=\"false\"",
-            ),
+            ("etcd --force-new-cluster --name a", "etcd --force-new-cluster=false --name a"),
+            ("ETCD_FORCE_NEW_CLUSTER=\"true\"", "ETCD_FORCE_NEW_CLUSTER=\"false\""),
             ("force-new-cluster: yes", "force-new-cluster: false"),
         ] {
             let command = turn_off("force-new-cluster", "-:1").unwrap();
             let filter = command.replace(" -i", "").replace(RELOAD, ":");
             let script = format!("printf %s {} | {filter}", quote(line));
-            let output = std::process::Command::new("sh")
-                .args(["-c", &script])
-                .output();
+            let output = std::process::Command::new("sh").args(["-c", &script]).output();
             assert_eq!(String::from_utf8(output.unwrap().stdout).unwrap(), expected);
         }
     }

@@ -23,11 +23,7 @@ impl Installer {
     }
 
     pub(super) fn is_trace_of_kubeadm(path: &str) -> bool {
-        let places = [
-            "/etc/kubernetes/pki/",
-            "/etc/kubernetes/tmp/",
-            "/var/log/pods/",
-        ];
+        let places = ["/etc/kubernetes/pki/", "/etc/kubernetes/tmp/", "/var/log/pods/"];
         places.iter().any(|place| path.starts_with(place))
     }
 

@@ -140,12 +140,7 @@ mod tests {
             (PUBLIC, "10.0.0.1", "10.0.0.1 127.0.0.1", "10.0.0.1"),
             (PUBLIC, "::", "::", "::"),
             ("10.1.0.1", "0.0.0.0", "0.0.0.0", "10.1.0.1"),
-            (
-                "10.1.0.1",
-                "10.0.0.1",
-                "10.0.0.1 10.1.0.1 127.0.0.1",
-                "10.1.0.1",
-            ),
+            ("10.1.0.1", "10.0.0.1", "10.0.0.1 10.1.0.1 127.0.0.1", "10.1.0.1"),
         ] {
             let member = member(address, listen);
             assert_eq!(member.client_listeners(&own), addresses(clients));
@@ -185,11 +180,7 @@ mod tests {
             let mut found = member(given, "");
             let settings = settings(PUBLIC, listen);
             use_listen_address(&mut found, &settings, &addresses(private), has_leader);
-            let expected = if is_nat {
-                (PUBLIC, listen)
-            } else {
-                (given, "")
-            };
+            let expected = if is_nat { (PUBLIC, listen) } else { (given, "") };
             assert_eq!((&*found.address, &*found.found_value(VARIABLE)), expected);
         }
     }

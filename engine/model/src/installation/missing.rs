@@ -32,11 +32,7 @@ impl<'a> Installation<'a> {
         let is_gone = self.runtime == Runtime::Unit
             && !self.exists()
             && self.settings.is_ours()
-            && self
-                .facts
-                .files
-                .get(&self.spec.config)
-                .is_none_or(|file| !file.ours);
+            && self.facts.files.get(&self.spec.config).is_none_or(|file| !file.ours);
         self.facts.installation_trace.as_deref().filter(|_| is_gone)
     }
 }
@@ -53,22 +49,14 @@ pub fn hosts_without_etcd(view: &View) -> Vec<&HostName> {
 /// The hosts without etcd, if a cluster can be rebuilt from the others.
 pub fn hosts_to_leave_out(view: &View) -> Vec<&HostName> {
     let missing = hosts_without_etcd(view);
-    if missing.len() == view.specs.len() {
-        Vec::new()
-    } else {
-        missing
-    }
+    if missing.len() == view.specs.len() { Vec::new() } else { missing }
 }
 
 /// What a person has to do before one of [`hosts_without_etcd`] can have a member. None
 /// if the host shows nothing that a run would lack.
 pub fn setup_task(view: &View, host: &HostName) -> Option<String> {
     let own = view.installation_on_host(host)?;
-    let others = || {
-        view.specs
-            .keys()
-            .filter_map(|other| view.installation_on_host(other))
-    };
+    let others = || view.specs.keys().filter_map(|other| view.installation_on_host(other));
     let has_data = view.data_dir(host).is_some_and(|dir| dir.has_member);
     let is_kubeadm = own.trace().is_some_and(Installer::is_trace_of_kubeadm);
     // With `etcd_install`, the operator has chosen runbook's own unit for a blank host.

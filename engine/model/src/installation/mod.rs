@@ -161,9 +161,7 @@ impl<'a> Installation<'a> {
 
     /// The absolute path of the etcd that the member's unit starts.
     pub fn unit_program(&self) -> Option<&'a str> {
-        let next = self
-            .next_start()
-            .filter(|_| self.runtime == Runtime::Unit)?;
+        let next = self.next_start().filter(|_| self.runtime == Runtime::Unit)?;
         next.program.as_deref().filter(|path| path.starts_with('/'))
     }
 
@@ -188,12 +186,8 @@ impl<'a> Installation<'a> {
         {
             return false;
         }
-        let lacks = |path: &String| {
-            facts
-                .files
-                .get(path)
-                .is_some_and(|f| f.kind == FileKind::Absent)
-        };
+        let lacks =
+            |path: &String| facts.files.get(path).is_some_and(|f| f.kind == FileKind::Absent);
         let lacks_unit = match self.runtime {
             Runtime::Unit => self.service().is_some_and(|unit| !unit.exists),
             Runtime::Process => false,
@@ -207,10 +201,7 @@ impl<'a> Installation<'a> {
         let may_run_otherwise = lacks_unit
             && facts.files.get(&spec.config).is_none_or(|file| !file.ours)
             && spec.install == Install::Present
-            && facts
-                .data_dirs
-                .get(&spec.data_dir)
-                .is_some_and(|dir| dir.has_member);
+            && facts.data_dirs.get(&spec.data_dir).is_some_and(|dir| dir.has_member);
         let is_incomplete = lacks_unit
             || lacks(&spec.config)
             || facts.tool("etcd").is_none()
@@ -260,17 +251,12 @@ pub fn next_settings(facts: &HostFacts, spec: &MemberSpec) -> Settings {
 impl View {
     /// How a member is installed, in whichever runtime. None if its host wasn't observed.
     pub fn installation(&self, host: &HostName) -> Option<Installation<'_>> {
-        Some(Installation::new(
-            self.specs.get(host)?,
-            self.facts(host)?,
-            self,
-        ))
+        Some(Installation::new(self.specs.get(host)?, self.facts(host)?, self))
     }
 
     /// The installation, for code that examines a host's units, files or processes. None if those
     /// are unknown: the host wasn't observed, or the member has no host of its own.
     pub fn installation_on_host(&self, host: &HostName) -> Option<Installation<'_>> {
-        self.installation(host)
-            .filter(|found| found.spec.platform().has_own_host())
+        self.installation(host).filter(|found| found.spec.platform().has_own_host())
     }
 }

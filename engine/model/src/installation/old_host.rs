@@ -17,11 +17,11 @@ pub(crate) fn too_old(spec: &MemberSpec, facts: &HostFacts) -> Option<String> {
         }
         None => "has no coreutils: install those of GNU or uutils".to_owned(),
     });
-    let systemd = facts
-        .systemd_version
-        .filter(|version| *version < OLDEST_SYSTEMD);
+    let systemd = facts.systemd_version.filter(|version| *version < OLDEST_SYSTEMD);
     let systemd = systemd.filter(|_| spec.manager == ServiceManager::Systemd).map(|version| {
-        format!("has systemd {version}, which is too old: upgrade the host to {OLDEST_SYSTEMD} or later")
+        format!(
+            "has systemd {version}, which is too old: upgrade the host to {OLDEST_SYSTEMD} or later"
+        )
     });
     Some(format!("`{}` {}", spec.host, coreutils.or(systemd)?))
 }

@@ -2,10 +2,7 @@
 //!
 //! Each question is one `match`, so the compiler lists them all when a platform is added.
 
-#![deny(
-    clippy::wildcard_enum_match_arm,
-    clippy::match_wildcard_for_single_variants
-)]
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use crate::facts::HostFacts;
 use crate::host::{HostName, MemberSpec, ServiceManager};
@@ -129,8 +126,7 @@ impl View {
 
     /// Whether the probe found that this host isn't a machine. False if the host wasn't observed.
     pub fn lacks_own_host(&self, host: &HostName) -> bool {
-        self.observed_platform(host)
-            .is_some_and(|found| !found.has_own_host())
+        self.observed_platform(host).is_some_and(|found| !found.has_own_host())
     }
 }
 
@@ -139,11 +135,7 @@ mod tests {
     use super::*;
 
     fn member(is_pod: bool, container: Option<&str>) -> MemberSpec {
-        MemberSpec {
-            is_pod,
-            container: container.map(str::to_owned),
-            ..MemberSpec::default()
-        }
+        MemberSpec { is_pod, container: container.map(str::to_owned), ..MemberSpec::default() }
     }
 
     #[test]
@@ -163,11 +155,8 @@ mod tests {
 
     #[test]
     fn the_most_limiting_member_decides_for_the_cluster() {
-        let members = [
-            member(false, None),
-            member(false, Some("etcd")),
-            member(true, Some("etcd")),
-        ];
+        let members =
+            [member(false, None), member(false, Some("etcd")), member(true, Some("etcd"))];
         let of_first = |count: usize| Platform::from_members(&members[..count]);
         assert_eq!(of_first(0), Platform::Host);
         assert_eq!(of_first(1), Platform::Host);

@@ -104,9 +104,7 @@ impl View {
             let quota = settings.get("quota-backend-bytes")?.parse().ok();
             quota.filter(|bytes| *bytes > 0)
         };
-        reported
-            .or_else(started_with)
-            .or_else(|| self.specs.get(host)?.quota_bytes)
+        reported.or_else(started_with).or_else(|| self.specs.get(host)?.quota_bytes)
     }
 
     /// What a member reports, if it answers.

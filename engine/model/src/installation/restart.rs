@@ -23,10 +23,7 @@ use crate::view::View;
 
 /// The service whose state an action changes, and its new state.
 fn state_change(planned: &PlannedAction) -> Option<(&str, ServiceState)> {
-    planned
-        .action
-        .service_state()
-        .filter(|_| planned.may_change())
+    planned.action.service_state().filter(|_| planned.may_change())
 }
 
 /// Whether an action stops the member or a static pod, even if only to start it again.
@@ -84,9 +81,7 @@ fn hazards_of_action(
         }];
     }
     let member = view.specs.get(host);
-    let of_pod = member
-        .filter(|spec| spec.is_pod)
-        .map(|spec| Installation::new(spec, facts, view));
+    let of_pod = member.filter(|spec| spec.is_pod).map(|spec| Installation::new(spec, facts, view));
     let of_pod = of_pod.map(|found| found.pod_hazards(&planned.action));
     if let Some(hazards) = of_pod.filter(|hazards| !hazards.is_empty()) {
         return hazards;
@@ -156,9 +151,7 @@ fn dangerous_drop_in(view: &View, installation: &Installation<'_>) -> Option<Haz
 /// The first write after such a start would raise an alarm in the whole cluster, which no undo clears.
 fn lowered_quota(view: &View, installation: &Installation<'_>) -> Option<Hazard> {
     let quota_of = |settings: &Settings| {
-        let quota = settings
-            .get("quota-backend-bytes")
-            .and_then(|text| text.parse().ok());
+        let quota = settings.get("quota-backend-bytes").and_then(|text| text.parse().ok());
         quota.filter(|bytes| *bytes != 0).unwrap_or(DEFAULT_QUOTA)
     };
     let host = &installation.spec.host;
@@ -200,9 +193,7 @@ impl PlannedStart {
                     // What changes after the start is for the next one.
                     started = started.filter(|_| !is_settings_file(spec, path));
                     let path = Some(path).filter(|path| is_settings_file(spec, path));
-                    so_far
-                        .files
-                        .extend(path.map(|path| file_name(path).to_owned()));
+                    so_far.files.extend(path.map(|path| file_name(path).to_owned()));
                 }
                 Action::InstallArchive { version, .. } => {
                     so_far.version = version.as_deref().and_then(Version::parse);
@@ -221,9 +212,7 @@ impl PlannedStart {
     /// How the running member differs from the plan. What the view doesn't show isn't reported.
     pub fn difference(&self, view: &View, host: &HostName) -> Option<String> {
         let installation = view.installation_on_host(host)?;
-        let runs = view
-            .status_of(host)
-            .and_then(|s| Version::parse(&s.version));
+        let runs = view.status_of(host).and_then(|s| Version::parse(&s.version));
         if let (Some(planned), Some(runs)) = (self.version, runs)
             && planned != runs
         {
@@ -231,15 +220,9 @@ impl PlannedStart {
                 "`{host}` runs etcd {runs}, but the run installed {planned}: its service starts another program; make it start the installed one"
             ));
         }
-        let (running, planned) = (
-            installation.running_settings()?,
-            installation.start_settings(),
-        );
+        let (running, planned) = (installation.running_settings()?, installation.start_settings());
         let (flag, setting) = planned.iter().find(|(flag, setting)| {
-            let file = setting
-                .source
-                .rsplit_once(':')
-                .map(|(path, _)| file_name(path));
+            let file = setting.source.rsplit_once(':').map(|(path, _)| file_name(path));
             let actual = running.get(flag);
             file.is_some_and(|file| self.files.iter().any(|written| written == file))
                 && !flag.starts_with("initial-")

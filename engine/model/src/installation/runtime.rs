@@ -3,10 +3,7 @@
 //!
 //! Each question is one `match`, so the compiler lists them all when a runtime is added.
 
-#![deny(
-    clippy::wildcard_enum_match_arm,
-    clippy::match_wildcard_for_single_variants
-)]
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use runbook_etcd::Settings;
 
@@ -39,10 +36,7 @@ pub enum Runtime<'a> {
 impl<'a> Runtime<'a> {
     /// The runtime of a service that isn't a member.
     pub fn of_service(facts: &'a HostFacts, name: &str) -> Self {
-        facts
-            .services
-            .get(name)
-            .map_or(Self::Unit, ServiceFacts::runtime)
+        facts.services.get(name).map_or(Self::Unit, ServiceFacts::runtime)
     }
 
     pub(super) fn of_member(
@@ -157,9 +151,7 @@ impl<'a> Runtime<'a> {
 impl ServiceFacts {
     /// The runtime that these facts alone show: a unit or a static pod.
     pub fn runtime(&self) -> Runtime<'_> {
-        self.static_pod
-            .as_ref()
-            .map_or(Runtime::Unit, Runtime::StaticPod)
+        self.static_pod.as_ref().map_or(Runtime::Unit, Runtime::StaticPod)
     }
 }
 
@@ -200,24 +192,14 @@ mod tests {
             ..StaticPodFacts::default()
         };
         let container = ContainerFacts::default();
-        let pod = PodFacts {
-            is_ephemeral: true,
-            started_s: Some(1),
-            ..PodFacts::default()
-        };
-        let maintained = PodFacts {
-            has_shell: true,
-            ..PodFacts::default()
-        };
+        let pod = PodFacts { is_ephemeral: true, started_s: Some(1), ..PodFacts::default() };
+        let maintained = PodFacts { has_shell: true, ..PodFacts::default() };
         let table = [
             (Runtime::Unit, ""),
             (Runtime::Process, ""),
             (Runtime::StaticPod(&manifest), "kubelet manifest"),
             (Runtime::Container(&container), ""),
-            (
-                Runtime::Pod(&pod),
-                "in-run loses-data kubelet settings start",
-            ),
+            (Runtime::Pod(&pod), "in-run loses-data kubelet settings start"),
             (Runtime::Pod(&maintained), "kubelet settings"),
             (Runtime::Unmanaged(&Launcher::Pod), "kubelet"),
             (Runtime::Embedded(Distribution::K3s), ""),

@@ -8,26 +8,13 @@ use crate::facts::Launcher;
 
 const REBOOTS: [&str; 5] = ["reboot", "shutdown", "poweroff", "halt", "kexec"];
 /// A member in a container or in a distribution may end with one of these services.
-const SUPERVISORS: [&str; 7] = [
-    "containerd",
-    "crio",
-    "docker",
-    "podman",
-    "k3s",
-    "rke2-server",
-    "k0scontroller",
-];
+const SUPERVISORS: [&str; 7] =
+    ["containerd", "crio", "docker", "podman", "k3s", "rke2-server", "k0scontroller"];
 /// Containers usually outlive a restart of these supervisors.
 const KEEP_CONTAINERS: [&str; 3] = ["containerd", "crio", "podman"];
 /// The verbs of service managers and container engines that end a process.
-const STOPS: [&str; 6] = [
-    "stop",
-    "restart",
-    "try-restart",
-    "reload-or-restart",
-    "condrestart",
-    "kill",
-];
+const STOPS: [&str; 6] =
+    ["stop", "restart", "try-restart", "reload-or-restart", "condrestart", "kill"];
 
 impl Installation<'_> {
     /// The file that the kubelet runs the member from.
@@ -64,9 +51,7 @@ impl Installation<'_> {
         let (options, operands): (Vec<&str>, Vec<&str>) =
             words.iter().partition(|word| word.starts_with('-'));
         let has = |names: &[&str]| {
-            options
-                .iter()
-                .any(|option| names.contains(&option.split('=').next().unwrap_or(option)))
+            options.iter().any(|option| names.contains(&option.split('=').next().unwrap_or(option)))
         };
         let is_unit = |name: &&str| self.ends_with_unit(name);
         let is_vital = |path: &&str| {
@@ -80,12 +65,7 @@ impl Installation<'_> {
             ["systemctl", "disable" | "mask", units @ ..] => {
                 has(&["--now"]) && units.iter().any(is_unit)
             }
-            [
-                "docker" | "podman" | "nerdctl",
-                "compose" | "container",
-                verb,
-                units @ ..,
-            ]
+            ["docker" | "podman" | "nerdctl", "compose" | "container", verb, units @ ..]
             | [
                 "systemctl" | "docker" | "docker-compose" | "podman" | "nerdctl",
                 verb,
@@ -129,9 +109,7 @@ impl Installation<'_> {
         own.extend([spec.config.clone(), spec.pki_dir.clone(), spec.run_dir()]);
         own.extend(spec.settings_files.iter().cloned());
         own.iter().any(|own| path.starts_with(own))
-            || self
-                .manifest()
-                .is_some_and(|file| Path::new(file).parent() == Some(path))
+            || self.manifest().is_some_and(|file| Path::new(file).parent() == Some(path))
     }
 }
 

@@ -29,9 +29,7 @@ impl HostFacts {
     /// The requested paths and kernel settings that only look absent.
     fn hidden_paths(&self) -> impl Iterator<Item = &String> {
         self.unreadable.iter().filter(|path| {
-            self.files
-                .get(*path)
-                .is_some_and(|file| file.kind == FileKind::Absent)
+            self.files.get(*path).is_some_and(|file| file.kind == FileKind::Absent)
                 || self.dirs.get(*path).is_some_and(|dir| !dir.exists)
                 || path.starts_with("/proc/sys/")
         })
@@ -49,19 +47,12 @@ impl Installation<'_> {
 
     /// Why the member's settings are unknown, if another user could read them.
     pub fn unreadable_settings(&self) -> Option<String> {
-        let HostFacts {
-            user,
-            unreadable,
-            unreadable_settings,
-            ..
-        } = self.facts;
+        let HostFacts { user, unreadable, unreadable_settings, .. } = self.facts;
         let file = match self.runtime {
             Runtime::Process => unreadable.get(&self.spec.config),
-            Runtime::Embedded(_) if self.running_settings().is_none() => self
-                .facts
-                .server
-                .as_ref()
-                .and_then(|server| server.unreadable.as_ref()),
+            Runtime::Embedded(_) if self.running_settings().is_none() => {
+                self.facts.server.as_ref().and_then(|server| server.unreadable.as_ref())
+            }
             _ if self.next_start().is_some() => return None,
             Runtime::Unit
             | Runtime::StaticPod(_)
@@ -74,15 +65,9 @@ impl Installation<'_> {
             // Without its settings, a process may not have been recognized as the member.
             let may_be_member =
                 |p: &&EtcdProcess| p.data_dir.is_none() && self.runtime != Runtime::Process;
-            let process = self
-                .process
-                .or(self.facts.etcd_processes.iter().find(may_be_member));
-            let pid = process
-                .filter(|p| p.has_hidden_settings && user != "root")?
-                .pid;
-            Some(format!(
-                "`{user}` can't read the settings of the running etcd (process {pid})"
-            ))
+            let process = self.process.or(self.facts.etcd_processes.iter().find(may_be_member));
+            let pid = process.filter(|p| p.has_hidden_settings && user != "root")?.pid;
+            Some(format!("`{user}` can't read the settings of the running etcd (process {pid})"))
         })
     }
 }
@@ -92,9 +77,7 @@ impl View {
     pub fn unreadable_warning(&self) -> Option<String> {
         let mut hosts: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for host in self.hosts.keys() {
-            let settings = self
-                .installation_on_host(host)
-                .and_then(|i| i.unreadable_settings());
+            let settings = self.installation_on_host(host).and_then(|i| i.unreadable_settings());
             let others = || {
                 let facts = self.facts(host)?;
                 cannot_read(&facts.user, facts.unreadable.iter())
@@ -104,9 +87,7 @@ impl View {
                 hosts.entry(what).or_default().push(host.as_str());
             }
         }
-        let parts = hosts
-            .iter()
-            .map(|(what, hosts)| format!("{what} on {}; ", hosts.join(", ")));
+        let parts = hosts.iter().map(|(what, hosts)| format!("{what} on {}; ", hosts.join(", ")));
         (!hosts.is_empty()).then(|| parts.collect::<String>() + BECOME_HELP)
     }
 

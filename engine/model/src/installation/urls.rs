@@ -15,12 +15,8 @@ const ADVERTISED: &str = "initial-advertise-peer-urls";
 const LISTEN_PEERS: &str = "listen-peer-urls";
 
 /// etcd exits if it can't listen on one of these URLs.
-pub(super) const LISTEN_FLAGS: [&str; 4] = [
-    "listen-client-urls",
-    LISTEN_PEERS,
-    "listen-client-http-urls",
-    "listen-metrics-urls",
-];
+pub(super) const LISTEN_FLAGS: [&str; 4] =
+    ["listen-client-urls", LISTEN_PEERS, "listen-client-http-urls", "listen-metrics-urls"];
 
 fn urls_in(settings: &Settings, flag: &str) -> impl Iterator<Item = EndpointUrl> {
     settings.list(flag).filter_map(EndpointUrl::parse)
@@ -60,10 +56,7 @@ fn peer_urls(settings: &Settings, listed: Option<&Member>) -> Option<(Vec<String
         listed.map(|member| (member.peer_urls.clone(), "the member list".to_owned())),
         of_flag(ADVERTISED, settings.list(ADVERTISED).collect()),
         of_flag("initial-cluster", entries.collect()),
-        of_flag(
-            LISTEN_PEERS,
-            settings.list(LISTEN_PEERS).filter(is_single).collect(),
-        ),
+        of_flag(LISTEN_PEERS, settings.list(LISTEN_PEERS).filter(is_single).collect()),
     ];
     let mut sources: Vec<(Vec<String>, String)> = sources.into_iter().flatten().collect();
     sources.retain(|(urls, _)| !urls.is_empty());
@@ -73,18 +66,14 @@ fn peer_urls(settings: &Settings, listed: Option<&Member>) -> Option<(Vec<String
     let is_served = |url: &String| {
         EndpointUrl::parse(url).is_some_and(|url| listeners(settings, &url).next().is_some())
     };
-    let served = sources
-        .iter()
-        .position(|(urls, _)| urls.iter().any(is_served));
+    let served = sources.iter().position(|(urls, _)| urls.iter().any(is_served));
     sources.into_iter().nth(served.unwrap_or(0))
 }
 
 /// Whether a URL from a host can be written to files and command lines as it is.
 fn is_plain(url: &str) -> bool {
     (url.starts_with("http://") || url.starts_with("https://"))
-        && url
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-._:/[]".contains(c))
+        && url.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/[]".contains(c))
 }
 
 /// Gives the variables for peers that the inventory doesn't set the host's values.
@@ -104,16 +93,11 @@ pub(super) fn use_peer_urls(member: &mut MemberSpec, settings: &Settings, listed
     let is_ours = SettingsOwner::of(member).is_ours();
     // runbook's own file is written from `etcd_address`.
     let follows_inventory = is_ours && member.is_declared("etcd_address");
-    let is_former = url
-        .ip()
-        .is_some_and(|ip| member.former_addresses.contains(&ip));
+    let is_former = url.ip().is_some_and(|ip| member.former_addresses.contains(&ip));
     let found = [
         ("etcd_peer_scheme", url.scheme.clone()),
         ("etcd_peer_port", Some(url.port.to_string())),
-        (
-            "etcd_peer_address",
-            (!follows_inventory && !is_former).then_some(url.host),
-        ),
+        ("etcd_peer_address", (!follows_inventory && !is_former).then_some(url.host)),
     ];
     for (variable, value) in found {
         let differs = |value: &String| !value.eq_ignore_ascii_case(&member.found_value(variable));
@@ -177,10 +161,8 @@ pub fn moved_urls(spec: &MemberSpec, settings: &Settings) -> Vec<(String, String
         };
         let mut urls: Vec<String> = Vec::new();
         for written in setting.value.split(',') {
-            let url = EndpointUrl::parse(written).filter(|url| {
-                url.ip()
-                    .is_some_and(|ip| spec.former_addresses.contains(&ip))
-            });
+            let url = EndpointUrl::parse(written)
+                .filter(|url| url.ip().is_some_and(|ip| spec.former_addresses.contains(&ip)));
             let url = url.and_then(|url| Some(format!("{}://{address}:{}", url.scheme?, url.port)));
             urls.push(url.unwrap_or_else(|| written.to_owned()));
         }

@@ -18,9 +18,7 @@ pub enum Agreement<'a> {
 impl ClusterView {
     fn hashed(&self) -> impl Iterator<Item = (&HostName, &MemberStatus, HashKv)> {
         let cluster_id = self.main_cluster_id();
-        let own = self
-            .serving()
-            .filter(move |(_, s)| Some(s.cluster_id) == cluster_id);
+        let own = self.serving().filter(move |(_, s)| Some(s.cluster_id) == cluster_id);
         own.filter_map(|(host, status)| Some((host, status, status.hash?)))
     }
 
@@ -44,9 +42,8 @@ impl ClusterView {
         if count < 2 || ranges.collect::<BTreeSet<_>>().len() > 1 {
             return Agreement::Unknown;
         }
-        let (majority, rest): (Vec<_>, Vec<_>) = by_hash
-            .into_values()
-            .partition(|hosts| 2 * hosts.len() > count);
+        let (majority, rest): (Vec<_>, Vec<_>) =
+            by_hash.into_values().partition(|hosts| 2 * hosts.len() > count);
         match (majority.is_empty(), rest.is_empty()) {
             (_, true) => Agreement::Same,
             _ if versions.len() > 1 => Agreement::Unknown,
@@ -62,9 +59,7 @@ impl ClusterView {
 
     /// Such as "hashes at revision 7: etcd1 0a1b2c3d, etcd2 99887766".
     pub fn hashes_text(&self) -> String {
-        let each = self
-            .hashed()
-            .map(|(host, _, hash)| format!("{host} {:08x}", hash.hash));
+        let each = self.hashed().map(|(host, _, hash)| format!("{host} {:08x}", hash.hash));
         let revision = self.hashed().next().map_or(0, |(.., hash)| hash.revision);
         let each = each.collect::<Vec<_>>().join(", ");
         format!("hashes at revision {revision}: {each}")

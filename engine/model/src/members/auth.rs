@@ -49,10 +49,7 @@ pub struct KeyRange {
 
 impl KeyRange {
     pub const fn single(key: KeyName) -> Self {
-        Self {
-            start: key,
-            end: KeyName(Vec::new()),
-        }
+        Self { start: key, end: KeyName(Vec::new()) }
     }
 
     /// As `etcdctl --prefix` computes it. To etcd, a zero byte means "no limit".
@@ -62,10 +59,7 @@ impl KeyRange {
             None => vec![0],
         };
         let start = if prefix.is_empty() { &[0] } else { prefix };
-        Self {
-            start: KeyName(start.to_vec()),
-            end: KeyName(end),
-        }
+        Self { start: KeyName(start.to_vec()), end: KeyName(end) }
     }
 }
 
@@ -191,11 +185,7 @@ impl fmt::Display for AuthChange {
             Self::RevokeRole { user, role } => write!(f, "revoke role {role} from {user}"),
             Self::AddRole { role } => write!(f, "create role {role}"),
             Self::DeleteRole { role } => write!(f, "delete role {role}"),
-            Self::SetPermission {
-                role,
-                keys,
-                permission,
-            } => {
+            Self::SetPermission { role, keys, permission } => {
                 let keys = if *keys == KeyRange::of_prefix(b"") {
                     "all keys".to_owned()
                 } else if keys.end.0.is_empty() {
@@ -216,9 +206,7 @@ impl fmt::Display for AuthChange {
 
 impl AuthState {
     pub fn is_root(&self, user: &str) -> bool {
-        self.users
-            .get(user)
-            .is_some_and(|found| found.roles.contains(ROOT))
+        self.users.get(user).is_some_and(|found| found.roles.contains(ROOT))
     }
 
     pub fn permission(&self, role: &str, keys: &KeyRange) -> Option<Permission> {
@@ -228,42 +216,27 @@ impl AuthState {
     /// The part that decides what these changes do, how they are undone, and whether `logins` have the
     /// role `root`. A loop over thousands of users can't copy all of them for each change.
     pub fn excerpt(&self, changes: &[AuthChange], logins: &[&str]) -> Self {
-        let mut part = Self {
-            is_enabled: self.is_enabled,
-            ..Self::default()
-        };
+        let mut part = Self { is_enabled: self.is_enabled, ..Self::default() };
         let mut users = logins.to_vec();
         for change in changes {
             users.extend(change.user());
-            if let Some((role, all)) = change
-                .role()
-                .and_then(|role| self.roles.get_key_value(role))
+            if let Some((role, all)) = change.role().and_then(|role| self.roles.get_key_value(role))
             {
                 let permissions = part.roles.entry(role.clone()).or_default();
                 if let AuthChange::SetPermission { keys, .. } = change {
                     permissions.extend(all.get(keys).map(|found| (keys.clone(), *found)));
                 } else if let AuthChange::DeleteRole { .. } = change {
                     permissions.clone_from(all);
-                    let holders = self
-                        .users
-                        .iter()
-                        .filter(|(_, user)| user.roles.contains(role));
+                    let holders = self.users.iter().filter(|(_, user)| user.roles.contains(role));
                     users.extend(holders.map(|(name, _)| name.as_str()));
                 }
             }
         }
-        for (name, user) in users
-            .into_iter()
-            .filter_map(|name| self.users.get_key_value(name))
-        {
+        for (name, user) in users.into_iter().filter_map(|name| self.users.get_key_value(name)) {
             let named = changes.iter().filter_map(AuthChange::role).chain([ROOT]);
-            let roles = named
-                .filter_map(|role| user.roles.get(role))
-                .cloned()
-                .collect();
+            let roles = named.filter_map(|role| user.roles.get(role)).cloned().collect();
             let password = user.password.clone();
-            part.users
-                .insert(name.clone(), AuthUser { roles, password });
+            part.users.insert(name.clone(), AuthUser { roles, password });
         }
         part
     }
@@ -282,10 +255,9 @@ impl AuthState {
             }
             AuthChange::DeleteUser { user } => self.users.remove(&user).is_some(),
             AuthChange::GrantRole { user, role } => self.user(user).roles.insert(role),
-            AuthChange::RevokeRole { user, role } => self
-                .users
-                .get_mut(&user)
-                .is_some_and(|found| found.roles.remove(&role)),
+            AuthChange::RevokeRole { user, role } => {
+                self.users.get_mut(&user).is_some_and(|found| found.roles.remove(&role))
+            }
             AuthChange::AddRole { role } if self.roles.contains_key(&role) => false,
             AuthChange::AddRole { role } => self.roles.insert(role, BTreeMap::new()).is_none(),
             AuthChange::DeleteRole { role } if !self.roles.contains_key(&role) => false,
@@ -295,11 +267,7 @@ impl AuthState {
                 }
                 self.roles.remove(&role).is_some()
             }
-            AuthChange::SetPermission {
-                role,
-                keys,
-                permission,
-            } => {
+            AuthChange::SetPermission { role, keys, permission } => {
                 permission
                     != match permission {
                         Some(new) => self.roles.entry(role).or_default().insert(keys, new),
@@ -325,20 +293,16 @@ impl AuthState {
             AuthChange::GrantRole { user, role } => AuthChange::RevokeRole { user, role },
             AuthChange::RevokeRole { user, role } => AuthChange::GrantRole { user, role },
             AuthChange::AddRole { role } => AuthChange::DeleteRole { role },
-            AuthChange::SetPermission { role, keys, .. } => AuthChange::SetPermission {
-                permission: self.permission(&role, &keys),
-                role,
-                keys,
-            },
+            AuthChange::SetPermission { role, keys, .. } => {
+                AuthChange::SetPermission { permission: self.permission(&role, &keys), role, keys }
+            }
             AuthChange::Enable => AuthChange::Disable,
             AuthChange::Disable => AuthChange::Enable,
         }]
     }
 
     fn recreate(&self, role: &str) -> Vec<AuthChange> {
-        let mut changes = vec![AuthChange::AddRole {
-            role: role.to_owned(),
-        }];
+        let mut changes = vec![AuthChange::AddRole { role: role.to_owned() }];
         for (keys, permission) in self.roles.get(role).into_iter().flatten() {
             changes.push(AuthChange::SetPermission {
                 role: role.to_owned(),
@@ -346,15 +310,8 @@ impl AuthState {
                 permission: Some(*permission),
             });
         }
-        for (user, _) in self
-            .users
-            .iter()
-            .filter(|(_, user)| user.roles.contains(role))
-        {
-            changes.push(AuthChange::GrantRole {
-                user: user.clone(),
-                role: role.to_owned(),
-            });
+        for (user, _) in self.users.iter().filter(|(_, user)| user.roles.contains(role)) {
+            changes.push(AuthChange::GrantRole { user: user.clone(), role: role.to_owned() });
         }
         changes
     }
@@ -375,24 +332,12 @@ mod tests {
                 permission,
             };
             changes.extend([
-                AuthChange::AddUser {
-                    user: user(),
-                    password: None,
-                },
+                AuthChange::AddUser { user: user(), password: None },
                 AuthChange::AddRole { role: role() },
                 permission(Some(Permission::Read)),
-                AuthChange::GrantRole {
-                    user: user(),
-                    role: role(),
-                },
-                AuthChange::GrantRole {
-                    user: "b".to_owned(),
-                    role: role(),
-                },
-                AuthChange::RevokeRole {
-                    user: user(),
-                    role: role(),
-                },
+                AuthChange::GrantRole { user: user(), role: role() },
+                AuthChange::GrantRole { user: "b".to_owned(), role: role() },
+                AuthChange::RevokeRole { user: user(), role: role() },
                 permission(None),
                 AuthChange::DeleteRole { role: role() },
                 AuthChange::DeleteUser { user: user() },

@@ -53,11 +53,7 @@ fn closed_port<'a>(spec: &'a MemberSpec, view: &View) -> Option<ClosedPort<'a>> 
     let others = view.specs.keys().filter(|from| **from != spec.host);
     let attempts = others.filter_map(|from| blocked_path(from, &spec.host, &endpoint, view));
     let attempts: Vec<_> = attempts.collect();
-    (!attempts.is_empty()).then_some(ClosedPort {
-        host: &spec.host,
-        endpoint,
-        attempts,
-    })
+    (!attempts.is_empty()).then_some(ClosedPort { host: &spec.host, endpoint, attempts })
 }
 
 /// A refused connection proves the path as well as an accepted one.
@@ -144,11 +140,7 @@ mod tests {
             }
             let warning = listener_warnings(&view).next();
             assert_eq!(warning.is_some(), expected.is_some(), "{warning:?}");
-            assert!(
-                warning
-                    .unwrap_or_default()
-                    .starts_with(expected.unwrap_or_default())
-            );
+            assert!(warning.unwrap_or_default().starts_with(expected.unwrap_or_default()));
         }
     }
 }

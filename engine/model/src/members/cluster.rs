@@ -56,13 +56,7 @@ impl MemberProbe {
 
     /// Whether its host showed that the member is down.
     pub const fn is_down(&self) -> bool {
-        matches!(
-            self,
-            MemberProbe::Silent {
-                cause: SilentCause::Down,
-                ..
-            }
-        )
+        matches!(self, MemberProbe::Silent { cause: SilentCause::Down, .. })
     }
 }
 
@@ -195,14 +189,9 @@ impl MemberStatus {
     /// Whether its member list has exactly these voters and learners.
     pub fn reports_list(&self, list: &[Member]) -> bool {
         let seats = |members: &[Member]| -> BTreeMap<u64, bool> {
-            members
-                .iter()
-                .map(|member| (member.id, member.is_learner))
-                .collect()
+            members.iter().map(|member| (member.id, member.is_learner)).collect()
         };
-        self.members
-            .as_deref()
-            .is_some_and(|own| own == list || seats(own) == seats(list))
+        self.members.as_deref().is_some_and(|own| own == list || seats(own) == seats(list))
     }
 
     pub fn has_alarm(&self, kind: &str) -> bool {
@@ -273,20 +262,11 @@ impl ClusterView {
     /// clusters, it is of the one with the most members that answer.
     pub fn most_advanced(&self, fits: impl Fn(&MemberStatus) -> bool) -> Option<&MemberStatus> {
         let statuses = || self.serving().map(|(_, status)| status);
-        let size = |id| {
-            statuses()
-                .filter(|s| s.cluster_id == id && !self.has_twin(s))
-                .count()
-        };
+        let size = |id| statuses().filter(|s| s.cluster_id == id && !self.has_twin(s)).count();
         let is_split = self.is_split();
         statuses().filter(|s| fits(s)).max_by_key(|s| {
             let size = is_split.then(|| (size(s.cluster_id), !self.has_twin(s)));
-            (
-                !self.is_default_instance(s),
-                size,
-                s.raft_term,
-                s.raft_index,
-            )
+            (!self.is_default_instance(s), size, s.raft_term, s.raft_index)
         })
     }
 
@@ -306,18 +286,12 @@ impl ClusterView {
         if let Some(reported) = &status.storage_version {
             return Version::parse(reported);
         }
-        let peers = self
-            .serving()
-            .filter(|(_, other)| other.cluster_id == status.cluster_id);
-        peers
-            .filter_map(|(_, other)| Version::parse(&other.version))
-            .min()
+        let peers = self.serving().filter(|(_, other)| other.cluster_id == status.cluster_id);
+        peers.filter_map(|(_, other)| Version::parse(&other.version)).min()
     }
 
     pub fn default_instances(&self) -> Vec<&HostName> {
-        let found = self
-            .serving()
-            .filter(|(_, status)| self.is_default_instance(status));
+        let found = self.serving().filter(|(_, status)| self.is_default_instance(status));
         found.map(|(host, _)| host).collect()
     }
 
@@ -364,9 +338,7 @@ impl ClusterView {
         dissenters.iter().any(|other| {
             // No voter ever becomes a learner again.
             let is_demoted = !other.is_learner
-                && list
-                    .iter()
-                    .any(|member| member.id == other.member_id && member.is_learner);
+                && list.iter().any(|member| member.id == other.member_id && member.is_learner);
 
             // A majority that is behind may only be about to apply the same change.
             let theirs = other.members.as_deref().unwrap_or_default();
@@ -408,11 +380,7 @@ impl ClusterView {
     pub fn has_separate_clusters(&self) -> bool {
         let mut owners = BTreeMap::new();
         let mut is_apart = |status: &MemberStatus| {
-            let mut urls = status
-                .members
-                .iter()
-                .flatten()
-                .flat_map(|member| &member.peer_urls);
+            let mut urls = status.members.iter().flatten().flat_map(|member| &member.peer_urls);
             status.leader != 0
                 && !self.has_twin(status)
                 && status.members.is_some()
@@ -429,20 +397,13 @@ impl ClusterView {
     pub fn hosts_by_cluster(&self) -> String {
         let mut by_id: BTreeMap<_, Vec<String>> = BTreeMap::new();
         for (host, status) in self.serving() {
-            let hosts = by_id
-                .entry((status.cluster_id, self.has_twin(status)))
-                .or_default();
+            let hosts = by_id.entry((status.cluster_id, self.has_twin(status))).or_default();
             hosts.push(format!("`{host}`"));
         }
-        let each = by_id
-            .iter()
-            .map(|((id, are_twins), hosts)| match are_twins {
-                true => format!(
-                    "{} each to its own, all with the id {id:x}",
-                    hosts.join(", ")
-                ),
-                false => format!("{} to {id:x}", hosts.join(", ")),
-            });
+        let each = by_id.iter().map(|((id, are_twins), hosts)| match are_twins {
+            true => format!("{} each to its own, all with the id {id:x}", hosts.join(", ")),
+            false => format!("{} to {id:x}", hosts.join(", ")),
+        });
         each.collect::<Vec<_>>().join("; ")
     }
 }

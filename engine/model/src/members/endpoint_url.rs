@@ -22,11 +22,7 @@ impl EndpointUrl {
             Ok(ip) => ip.to_string(),
             Err(_) => host.to_ascii_lowercase(),
         };
-        Some(Self {
-            scheme,
-            host,
-            port: port.parse().ok()?,
-        })
+        Some(Self { scheme, host, port: port.parse().ok()? })
     }
 
     pub fn ip(&self) -> Option<IpAddr> {

@@ -21,10 +21,7 @@ pub type PeerReports = BTreeMap<HostName, PeerReport>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerReport {
     /// The peers' IDs. A peer that the member hasn't reached since its start is in neither set.
-    Read {
-        connected: BTreeSet<u64>,
-        disconnected: BTreeSet<u64>,
-    },
+    Read { connected: BTreeSet<u64>, disconnected: BTreeSet<u64> },
     /// The member's metrics can't be read.
     Unreadable { why: String },
 }
@@ -63,9 +60,9 @@ impl Contact {
             Self::Connected(host) => Some(format!(
                 "{member} isn't in the inventory, but it still runs: `{host}` is connected to it"
             )),
-            Self::Unknown(why) => Some(format!(
-                "{member} isn't in the inventory, and it may still run: {why}"
-            )),
+            Self::Unknown(why) => {
+                Some(format!("{member} isn't in the inventory, and it may still run: {why}"))
+            }
         }
     }
 }
@@ -100,10 +97,8 @@ pub fn lost_members(view: &View) -> Result<Vec<HostName>, MayBeOnHost<'_>> {
 
     let listed = view.cluster.membership().unwrap_or_default().iter();
     let homes = listed.filter_map(|member| home_of(member, view));
-    let with_member: BTreeSet<_> = homes
-        .filter(|(_, tie)| *tie >= Tie::Settings)
-        .map(|(spec, _)| &spec.host)
-        .collect();
+    let with_member: BTreeSet<_> =
+        homes.filter(|(_, tie)| *tie >= Tie::Settings).map(|(spec, _)| &spec.host).collect();
     for host in view.specs.keys().filter(|host| !with_member.contains(host)) {
         if let Some(why) = has_data(view, host).blindness() {
             let member = member.clone();
@@ -117,13 +112,10 @@ pub fn lost_members(view: &View) -> Result<Vec<HostName>, MayBeOnHost<'_>> {
 /// exactly one member matches.
 pub fn member_named(text: &str, view: &View) -> Option<HostName> {
     // A later run gets a lost member as the earlier one has written it.
-    let id = HostName::new(text)
-        .hostless_id()
-        .or_else(|| u64::from_str_radix(text, 16).ok());
+    let id = HostName::new(text).hostless_id().or_else(|| u64::from_str_radix(text, 16).ok());
     let listed = view.cluster.membership()?.iter();
-    let matching: Vec<_> = listed
-        .filter(|member| member.name == text || Some(member.id) == id)
-        .collect();
+    let matching: Vec<_> =
+        listed.filter(|member| member.name == text || Some(member.id) == id).collect();
     let [member] = matching[..] else {
         return None;
     };
@@ -136,18 +128,14 @@ pub fn member_named(text: &str, view: &View) -> Option<HostName> {
 
 /// The host whose member is connected to this one, by any metrics that were read.
 pub(crate) fn connected_host<'v>(member: &Member, view: &'v View) -> Option<&'v HostName> {
-    let reported = view
-        .peer_reports
-        .iter()
-        .filter_map(|(host, report)| match report {
-            PeerReport::Read { connected, .. } => Some((host, connected)),
-            PeerReport::Unreadable { .. } => None,
-        });
+    let reported = view.peer_reports.iter().filter_map(|(host, report)| match report {
+        PeerReport::Read { connected, .. } => Some((host, connected)),
+        PeerReport::Unreadable { .. } => None,
+    });
     let sampled = view.vitals.iter();
     let sampled = sampled.filter_map(|(host, one)| Some((host, &one.metrics()?.connected_peers)));
     let mut all = reported.chain(sampled);
-    all.find(|(_, peers)| peers.contains(&member.id))
-        .map(|(host, _)| host)
+    all.find(|(_, peers)| peers.contains(&member.id)).map(|(host, _)| host)
 }
 
 /// Whether the member itself has shown how it is, or the host that its peer URL leads to. About any
@@ -162,10 +150,7 @@ pub fn is_accounted_for(member: &Member, view: &View) -> bool {
 }
 
 pub fn contact_with(member: &Member, view: &View) -> Contact {
-    let leader = view
-        .cluster
-        .serving()
-        .find(|(_, status)| status.role() == Some("leader"));
+    let leader = view.cluster.serving().find(|(_, status)| status.role() == Some("leader"));
     contact(member, leader.map(|(host, _)| host), &view.peer_reports)
 }
 
@@ -188,10 +173,7 @@ fn contact(member: &Member, leader: Option<&HostName>, reports: &PeerReports) ->
             let why = why.clone();
             Contact::Unknown(UnknownContact::Unreadable { leader, why })
         }
-        Some(PeerReport::Read {
-            connected,
-            disconnected,
-        }) => {
+        Some(PeerReport::Read { connected, disconnected }) => {
             // A proxy or a fork of etcd may drop the whole metric, so its silence proves nothing.
             // A member gets its name when it first joins: one without a name was never in contact.
             let lists_peers = !connected.is_empty() || !disconnected.is_empty();
@@ -235,10 +217,7 @@ mod tests {
 
     #[test]
     fn only_the_leader_can_confirm_a_loss() {
-        assert_eq!(
-            contact_by("etcd3", read(&[2], &[]), read(&[1], &[])),
-            Contact::Lost
-        );
+        assert_eq!(contact_by("etcd3", read(&[2], &[]), read(&[1], &[])), Contact::Lost);
         assert_eq!(
             contact_by("etcd3", read(&[2], &[3]), read(&[1, 3], &[])),
             Contact::Connected(HostName::new("etcd2"))
@@ -258,22 +237,13 @@ mod tests {
         );
 
         // The only voter has lost its learner, or that learner never started.
-        assert_eq!(
-            contact_by("etcd3", read(&[], &[3]), read(&[], &[])),
-            Contact::Lost
-        );
-        assert_eq!(
-            contact_by("", read(&[], &[]), read(&[], &[])),
-            Contact::Lost
-        );
+        assert_eq!(contact_by("etcd3", read(&[], &[3]), read(&[], &[])), Contact::Lost);
+        assert_eq!(contact_by("", read(&[], &[]), read(&[], &[])), Contact::Lost);
     }
 
     #[test]
     fn a_name_for_a_member_keeps_its_id() {
-        assert_eq!(
-            HostName::for_member("a (ID 1)", 0xbeef).hostless_id(),
-            Some(0xbeef)
-        );
+        assert_eq!(HostName::for_member("a (ID 1)", 0xbeef).hostless_id(), Some(0xbeef));
         assert_eq!(HostName::new("etcd3").hostless_id(), None);
     }
 }

@@ -87,11 +87,7 @@ pub(crate) fn tie(member: &Member, spec: &MemberSpec, view: &View) -> Option<Tie
         return Some(Tie::Answer);
     }
     let tie = if member.peer_urls.contains(&spec.peer_url()) {
-        if has_peer_address(spec, view) {
-            Tie::Address
-        } else {
-            Tie::Settings
-        }
+        if has_peer_address(spec, view) { Tie::Address } else { Tie::Settings }
     } else if !is_namesake(member, spec, view) {
         return None;
     } else if had_address(member, spec) {
@@ -127,11 +123,7 @@ fn answers_as_another(member: &Member, spec: &MemberSpec, view: &View) -> bool {
 /// Whether more than the host's own settings say that its peer URL leads to it.
 fn has_peer_address(spec: &MemberSpec, view: &View) -> bool {
     let address = spec.peer_address();
-    let variable = if spec.peer_address.is_some() {
-        "etcd_peer_address"
-    } else {
-        "etcd_address"
-    };
+    let variable = if spec.peer_address.is_some() { "etcd_peer_address" } else { "etcd_address" };
     let is_from_inventory = !spec.found.contains(variable) || address == spec.host.as_str();
     let is_on_interface = || {
         let own = view.facts(&spec.host).map(|facts| &facts.addresses);

@@ -32,11 +32,7 @@ pub enum FinalChange {
     /// Starts a new cluster. The members with these peer URLs no longer run with their old data.
     NewCluster { stopped: Vec<String> },
     /// Removes the members with these IDs from a cluster, which the run takes to have this list.
-    Removal {
-        cluster_id: u64,
-        list: Vec<Member>,
-        leaving: Vec<u64>,
-    },
+    Removal { cluster_id: u64, list: Vec<Member>, leaving: Vec<u64> },
 }
 
 /// Who has chosen a run.
@@ -64,11 +60,7 @@ pub enum Objection {
     InContact { obstacle: String },
     /// The same, although the inventory seems to have its host.
     #[error("{member} may run on another host than `{host}`: {why}")]
-    MayRunElsewhere {
-        member: String,
-        host: HostName,
-        why: String,
-    },
+    MayRunElsewhere { member: String, host: HostName, why: String },
     #[error(
         "the member {member} has another peer URL than the host `{host}`, so a repair can't tell whether the member's own host is gone"
     )]
@@ -102,14 +94,10 @@ pub fn objection(
     witnesses: &[Witness<'_>],
 ) -> Option<Objection> {
     match change {
-        FinalChange::NewCluster { stopped } => witnesses
-            .iter()
-            .find_map(|witness| split(witness, stopped, witnesses)),
-        FinalChange::Removal {
-            cluster_id,
-            list,
-            leaving,
-        } => {
+        FinalChange::NewCluster { stopped } => {
+            witnesses.iter().find_map(|witness| split(witness, stopped, witnesses))
+        }
+        FinalChange::Removal { cluster_id, list, leaving } => {
             let mut own = witnesses.to_vec();
             own.retain(|witness| witness.status.cluster_id == *cluster_id);
             unconfirmed_list(list, &own).or_else(|| match initiator {
@@ -123,17 +111,8 @@ pub fn objection(
 /// If a quorum answers and the run stops less than a quorum, then a voter outside the run is alive,
 /// whatever the operator has attested.
 fn split(witness: &Witness<'_>, stopped: &[String], all: &[Witness<'_>]) -> Option<Objection> {
-    let MemberStatus {
-        cluster_id,
-        leader,
-        members,
-        ..
-    } = witness.status;
-    let voters: Vec<_> = members
-        .iter()
-        .flatten()
-        .filter(|member| !member.is_learner)
-        .collect();
+    let MemberStatus { cluster_id, leader, members, .. } = witness.status;
+    let voters: Vec<_> = members.iter().flatten().filter(|member| !member.is_learner).collect();
     let follower = |voter: &Member| {
         all.iter().find(|other| {
             let status = other.status;
@@ -161,22 +140,17 @@ fn split(witness: &Witness<'_>, stopped: &[String], all: &[Witness<'_>]) -> Opti
         .filter(|voter| !is_stopped(voter))
         .map(|voter| member_text(voter, None))
         .collect();
-    (is_concerned && voters.len() - outside.len() < needed).then(|| Objection::WouldSplit {
-        outside: outside.join(", "),
-    })
+    (is_concerned && voters.len() - outside.len() < needed)
+        .then(|| Objection::WouldSplit { outside: outside.join(", ") })
 }
 
 /// One member's list can be stale or wrong.
 fn unconfirmed_list(list: &[Member], witnesses: &[Witness<'_>]) -> Option<Objection> {
     // A wrong list may deny a member its vote, so each member also speaks for itself.
-    let listed = list
-        .iter()
-        .filter(|member| !member.is_learner)
-        .map(|member| member.id);
+    let listed = list.iter().filter(|member| !member.is_learner).map(|member| member.id);
     let working = witnesses.iter().filter(|witness| witness.is_working_voter);
-    let voters: BTreeSet<_> = listed
-        .chain(working.map(|witness| witness.status.member_id))
-        .collect();
+    let voters: BTreeSet<_> =
+        listed.chain(working.map(|witness| witness.status.member_id)).collect();
 
     let agrees = |id: &&u64| {
         witnesses
@@ -184,10 +158,8 @@ fn unconfirmed_list(list: &[Member], witnesses: &[Witness<'_>]) -> Option<Object
             .any(|witness| witness.status.member_id == **id && witness.status.reports_list(list))
     };
     let agreeing = voters.iter().filter(agrees).count();
-    (agreeing < quorum(voters.len())).then_some(Objection::UnconfirmedList {
-        agreeing,
-        voters: voters.len(),
-    })
+    (agreeing < quorum(voters.len()))
+        .then_some(Objection::UnconfirmedList { agreeing, voters: voters.len() })
 }
 
 /// A repair only removes a member that serves for a fault that the member itself has shown: it lacks

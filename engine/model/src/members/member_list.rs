@@ -18,10 +18,7 @@ impl Member {
     /// Where the other members reach it.
     pub fn peer_endpoint(&self) -> Option<Endpoint> {
         let url = EndpointUrl::parse(self.peer_urls.first()?)?;
-        Some(Endpoint {
-            address: url.host,
-            port: url.port,
-        })
+        Some(Endpoint { address: url.host, port: url.port })
     }
 
     pub(crate) fn address(&self) -> Option<String> {
@@ -33,9 +30,7 @@ impl Member {
     pub fn addresses(&self) -> impl Iterator<Item = String> {
         let is_plain = |host: &str| {
             !host.starts_with('-')
-                && host
-                    .chars()
-                    .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+                && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
         };
         let urls = self.client_urls.iter().chain(&self.peer_urls);
         urls.filter_map(|url| EndpointUrl::parse(url))
@@ -51,9 +46,7 @@ impl Member {
 impl View {
     /// The member list that a member reports, or else the newest one on the disks that were read.
     pub fn member_list(&self) -> Option<&[Member]> {
-        self.cluster
-            .membership()
-            .or_else(|| self.stored_member_list())
+        self.cluster.membership().or_else(|| self.stored_member_list())
     }
 
     /// If the disks are of several clusters, the cluster with the most disks decides.
@@ -63,18 +56,9 @@ impl View {
             let log = stored.log.as_ref()?;
             // A disk that was cloned, or restored without flags, doesn't list its own host.
             let is_own = |m: &Member| host_of(m, self).is_some_and(|spec| spec.host == *host);
-            stored
-                .members
-                .iter()
-                .any(is_own)
-                .then_some((log, &stored.members))
+            stored.members.iter().any(is_own).then_some((log, &stored.members))
         });
-        let size = |id| {
-            disks
-                .clone()
-                .filter(|(log, _)| log.cluster_id == id)
-                .count()
-        };
+        let size = |id| disks.clone().filter(|(log, _)| log.cluster_id == id).count();
         let newest = disks
             .clone()
             .max_by_key(|(log, _)| (size(log.cluster_id), log.last_term, log.last_index));
@@ -88,9 +72,7 @@ impl View {
 
     /// The voters that only disks list, and that aren't in the inventory.
     pub fn unqueried_voters(&self) -> impl Iterator<Item = &Member> {
-        let listed = self
-            .stored_member_list()
-            .filter(|_| self.cluster.membership().is_none());
+        let listed = self.stored_member_list().filter(|_| self.cluster.membership().is_none());
         listed
             .into_iter()
             .flatten()
@@ -99,8 +81,7 @@ impl View {
 
     /// Whether a host has connected to the member's peer port.
     pub fn accepts_peers(&self, member: &Member) -> bool {
-        self.peer_connections(member)
-            .any(|result| *result == Connect::Accepted)
+        self.peer_connections(member).any(|result| *result == Connect::Accepted)
     }
 
     /// What has happened when the hosts tried the member's peer port.
@@ -111,22 +92,15 @@ impl View {
     }
 
     pub fn is_on_host(&self, member: &Member, spec: &MemberSpec) -> bool {
-        let own = self
-            .facts(&spec.host)
-            .into_iter()
-            .flat_map(|facts| &facts.addresses);
+        let own = self.facts(&spec.host).into_iter().flat_map(|facts| &facts.addresses);
         let mut own = own.map(ToString::to_string).chain([spec.host.to_string()]);
-        member
-            .address()
-            .is_some_and(|address| own.any(|own| own == address))
+        member.address().is_some_and(|address| own.any(|own| own == address))
     }
 
     pub(crate) fn forces_new_cluster(&self, spec: &MemberSpec) -> bool {
         // After a reset, k3s and RKE2 leave the flag in a file that they write again at their next start.
         !spec.shares_unit()
-            && self
-                .settings_on(spec)
-                .is_some_and(|settings| settings.is_on("force-new-cluster"))
+            && self.settings_on(spec).is_some_and(|settings| settings.is_on("force-new-cluster"))
     }
 
     pub(crate) fn initial_cluster(&self, spec: &MemberSpec) -> Vec<Member> {
@@ -155,25 +129,19 @@ fn has_moved_listener(view: &View, entry: &Member, spec: &MemberSpec) -> bool {
     let Some(settings) = view.settings_on(spec) else {
         return false;
     };
-    let listeners: Vec<_> = settings
-        .list("listen-peer-urls")
-        .filter_map(EndpointUrl::parse)
-        .collect();
+    let listeners: Vec<_> =
+        settings.list("listen-peer-urls").filter_map(EndpointUrl::parse).collect();
     let may_listen_at = |url: &str| {
         EndpointUrl::parse(url).is_none_or(|url| {
             // A name may resolve to any address.
             let has_address =
                 |own: &EndpointUrl| own.is_wildcard() || url.ip().is_none() || own.ip() == url.ip();
-            listeners
-                .iter()
-                .any(|own| own.port == url.port && has_address(own))
+            listeners.iter().any(|own| own.port == url.port && has_address(own))
         })
     };
     !view.quorum().holds()
         && spec.former_addresses.is_empty()
-        && settings
-            .list("initial-advertise-peer-urls")
-            .any(may_listen_at)
+        && settings.list("initial-advertise-peer-urls").any(may_listen_at)
         && !entry.peer_urls.iter().any(|url| may_listen_at(url))
 }
 
@@ -184,33 +152,16 @@ pub fn moved_hosts(view: &View) -> Option<Vec<String>> {
         return None;
     }
     let spec = view.specs.values().next()?;
-    view.entry_of(&spec.host)
-        .filter(|entry| has_lost_address(view, entry, spec))?;
-    let old: Vec<_> = view
-        .member_list()?
-        .iter()
-        .filter_map(Member::peer_endpoint)
-        .collect();
-    let new: Vec<_> = view
-        .initial_cluster(spec)
-        .iter()
-        .filter_map(Member::address)
-        .collect();
+    view.entry_of(&spec.host).filter(|entry| has_lost_address(view, entry, spec))?;
+    let old: Vec<_> = view.member_list()?.iter().filter_map(Member::peer_endpoint).collect();
+    let new: Vec<_> = view.initial_cluster(spec).iter().filter_map(Member::address).collect();
     (new.len() > 1 && old.iter().all(|known| !new.contains(&known.address))).then_some(new)
 }
 
 fn has_lost_address(view: &View, entry: &Member, spec: &MemberSpec) -> bool {
-    let own = view
-        .facts(&spec.host)
-        .map_or(&[][..], |facts| &facts.addresses);
+    let own = view.facts(&spec.host).map_or(&[][..], |facts| &facts.addresses);
     let is_own = |url: &String| {
-        Some(
-            own.contains(
-                &EndpointUrl::parse(url)?
-                    .ip()
-                    .filter(|ip| !ip.is_loopback())?,
-            ),
-        )
+        Some(own.contains(&EndpointUrl::parse(url)?.ip().filter(|ip| !ip.is_loopback())?))
     };
     !view.quorum().holds()
         && spec.former_addresses.is_empty()
@@ -224,19 +175,13 @@ pub fn voters_elsewhere(view: &View) -> Vec<String> {
     let listed = view.member_list().unwrap_or_default().iter();
     let mut members: Vec<_> = listed.filter(|m| view.votes.is_voter(m)).cloned().collect();
     if view.member_list().is_none() {
-        let installations = view
-            .specs
-            .keys()
-            .filter_map(|host| view.installation_on_host(host));
+        let installations = view.specs.keys().filter_map(|host| view.installation_on_host(host));
         members.extend(installations.flat_map(|found| founders(&found.start_settings())));
     }
     let is_known = |member: &Member| {
         member.has_default_peer_url()
             || host_of(member, view).is_some()
-            || view
-                .specs
-                .values()
-                .any(|spec| view.is_on_host(member, spec))
+            || view.specs.values().any(|spec| view.is_on_host(member, spec))
     };
     let others = members.iter().filter(|member| !is_known(member));
     let names: BTreeSet<_> = others.map(|member| member_text(member, None)).collect();
@@ -263,10 +208,7 @@ pub(crate) fn founders(settings: &Settings) -> Vec<Member> {
 
 /// The addresses of members that the inventory doesn't have.
 pub fn other_members(view: &View) -> Vec<String> {
-    let found: BTreeSet<_> = member_sources(view)
-        .into_iter()
-        .flat_map(|(_, all)| all)
-        .collect();
+    let found: BTreeSet<_> = member_sources(view).into_iter().flat_map(|(_, all)| all).collect();
     found.into_iter().collect()
 }
 
@@ -291,27 +233,15 @@ pub fn member_sources(view: &View) -> Vec<(String, Vec<String>)> {
                     || !spec.former_addresses.is_empty() && m.name == spec.name
             })
         };
-        lists.extend(
-            lists_on(view, spec)
-                .into_iter()
-                .filter(|(_, all)| is_own(all)),
-        );
+        lists.extend(lists_on(view, spec).into_iter().filter(|(_, all)| is_own(all)));
     }
     let mut seen = BTreeSet::new();
     let new = lists.into_iter().map(|(source, members)| {
         let is_known = |m: &Member| {
             host_of(m, view).is_some() || view.specs.values().any(|spec| view.is_on_host(m, spec))
         };
-        let addresses = members
-            .iter()
-            .filter(|m| !is_known(m))
-            .filter_map(Member::address);
-        (
-            source,
-            addresses
-                .filter(|address| seen.insert(address.clone()))
-                .collect::<Vec<_>>(),
-        )
+        let addresses = members.iter().filter(|m| !is_known(m)).filter_map(Member::address);
+        (source, addresses.filter(|address| seen.insert(address.clone())).collect::<Vec<_>>())
     });
     new.filter(|(_, addresses)| !addresses.is_empty()).collect()
 }
@@ -320,10 +250,7 @@ pub fn member_sources(view: &View) -> Vec<(String, Vec<String>)> {
 /// old, so they only count if the member's data doesn't show its cluster.
 pub(crate) fn lists_on(view: &View, spec: &MemberSpec) -> Vec<(String, Vec<Member>)> {
     let host = &spec.host;
-    let reported = view
-        .cluster
-        .membership()
-        .filter(|_| view.entry_of(host).is_some());
+    let reported = view.cluster.membership().filter(|_| view.entry_of(host).is_some());
     let current = reported.or(view.stored_data(host).map(StoredData::named_members));
     let current = current.unwrap_or_default();
     let mut lists = vec![(format!("the disk of {host}"), current.to_vec())];
@@ -334,18 +261,11 @@ pub(crate) fn lists_on(view: &View, spec: &MemberSpec) -> Vec<(String, Vec<Membe
         lists.push((copy.source.to_string(), copy.database.members));
     }
     if has_left_cluster(view, spec, current) {
-        lists.push((
-            format!("the configuration of {host}"),
-            view.initial_cluster(spec),
-        ));
+        lists.push((format!("the configuration of {host}"), view.initial_cluster(spec)));
     }
-    if view
-        .member_list()
-        .is_none_or(|all| all.iter().all(Member::has_default_peer_url))
-    {
+    if view.member_list().is_none_or(|all| all.iter().all(Member::has_default_peer_url)) {
         lists.extend(
-            view.backup_copies()
-                .map(|copy| (copy.source.to_string(), copy.database.members)),
+            view.backup_copies().map(|copy| (copy.source.to_string(), copy.database.members)),
         );
     }
     lists

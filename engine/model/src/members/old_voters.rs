@@ -93,9 +93,8 @@ pub fn left_behind(stopped: &[HostName], view: &View, further: &FurtherAnswers) 
         };
         let others = list.voters.iter();
         let others = others.filter(|voter| !is_stopped(voter) && !is_neighbor(voter));
-        let voters: Vec<_> = others
-            .filter_map(|voter| Some((voter.clone(), sign(voter, view, further)?)))
-            .collect();
+        let voters: Vec<_> =
+            others.filter_map(|voter| Some((voter.clone(), sign(voter, view, further)?))).collect();
         (!voters.is_empty()).then(|| LeftBehind {
             voters,
             source: list.source,
@@ -110,9 +109,7 @@ pub fn left_behind(stopped: &[HostName], view: &View, further: &FurtherAnswers) 
 pub fn listening_quorum(view: &View) -> Option<Vec<Member>> {
     let hosts: Vec<_> = view.specs.keys().cloned().collect();
     let lists = left_behind(&hosts, view, &view.further_answers);
-    let list = lists
-        .iter()
-        .find(|list| list.has_quorum_that(Sign::Listens))?;
+    let list = lists.iter().find(|list| list.has_quorum_that(Sign::Listens))?;
     Some(list.showing(Sign::Listens).cloned().collect())
 }
 
@@ -123,10 +120,7 @@ pub fn outsiders(view: &View) -> Vec<Member> {
         let is_claimed = |voter: &Member| claimant(voter, view).is_some();
         let (own, others): (Vec<_>, Vec<_>) = list.voters.into_iter().partition(is_claimed);
         for voter in others.into_iter().filter(|_| !own.is_empty()) {
-            if all
-                .iter()
-                .all(|known: &Member| known.peer_urls != voter.peer_urls)
-            {
+            if all.iter().all(|known: &Member| known.peer_urls != voter.peer_urls) {
                 all.push(voter);
             }
         }
@@ -232,9 +226,7 @@ fn claim(member: &Member, spec: &MemberSpec, view: &View) -> Option<Claim> {
         return Some(Claim::Current);
     }
 
-    let wal = view
-        .stored_data(&spec.host)
-        .and_then(|data| data.log.as_ref());
+    let wal = view.stored_data(&spec.host).and_then(|data| data.log.as_ref());
     let has_wal = wal.is_some_and(|wal| wal.member_id != 0 && wal.member_id == member.id);
     let had_address = addresses().any(|ip| spec.former_addresses.contains(&ip));
     (has_wal || had_address).then_some(Claim::Former)
@@ -255,10 +247,7 @@ fn proven_claim(member: &Member, spec: &MemberSpec, view: &View) -> Option<Claim
 /// Whether the run restores a snapshot in a network that has none of the listed hosts. Even a closed
 /// port shows that a host is there.
 fn is_drill(list: &OldList, view: &View) -> bool {
-    let mut attempts = list
-        .voters
-        .iter()
-        .flat_map(|voter| view.peer_connections(voter));
+    let mut attempts = list.voters.iter().flat_map(|voter| view.peer_connections(voter));
     let mut snapshots = view.snapshots.values();
     snapshots.any(|snapshot| !snapshot.members.is_empty())
         && !attempts.any(|result| matches!(result, Connect::Accepted | Connect::Refused))
@@ -291,10 +280,7 @@ fn sign(voter: &Member, view: &View, further: &FurtherAnswers) -> Option<Sign> {
         Some(MemberProbe::Serving(status)) if status.leader != 0 && is_voter(status) => {
             Sign::HasLeader
         }
-        Some(MemberProbe::Silent {
-            cause: SilentCause::Denied,
-            ..
-        }) => Sign::HasLeader,
+        Some(MemberProbe::Silent { cause: SilentCause::Denied, .. }) => Sign::HasLeader,
         Some(MemberProbe::Serving(_)) => Sign::Listens,
         Some(probe) if probe.has_no_leader() => Sign::Listens,
         Some(MemberProbe::Silent { .. }) | None if view.accepts_peers(voter) => Sign::Listens,

@@ -59,10 +59,7 @@ pub(crate) fn peer_check<'a>(
     let file = own.get("peer-cert-file")?;
     Some(PeerCheck {
         verifier,
-        trusted: view
-            .facts(verifier)?
-            .certificates
-            .get(demands.get("peer-trusted-ca-file")?)?,
+        trusted: view.facts(verifier)?.certificates.get(demands.get("peer-trusted-ca-file")?)?,
         owner,
         file,
         certificate: view.facts(owner)?.certificates.get(file)?,

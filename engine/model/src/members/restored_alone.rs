@@ -47,25 +47,16 @@ fn began_with_defaults(host: &HostName, view: &View) -> bool {
 /// Empty unless that explains all of the hosts' clusters but one. Nothing is broken then: the hosts
 /// have never been one cluster, and all but one of them have to join as new members.
 pub fn unjoined_hosts(view: &View) -> Vec<&HostName> {
-    let hosts = view
-        .specs
-        .keys()
-        .filter(|host| view.held_data(host).is_some());
+    let hosts = view.specs.keys().filter(|host| view.held_data(host).is_some());
     let (unjoined, others): (Vec<_>, Vec<_>) =
         hosts.partition(|host| began_with_defaults(host, view) && view.is_led(host));
-    if is_scattered(view) && others.len() <= 1 {
-        unjoined
-    } else {
-        Vec::new()
-    }
+    if is_scattered(view) && others.len() <= 1 { unjoined } else { Vec::new() }
 }
 
 /// A cluster of one that has kept the id of a cluster which also lives on elsewhere.
 fn forced(spec: &MemberSpec, view: &View) -> Option<RestoredAlone> {
     let alone_in = |host| {
-        let stored = view
-            .stored_data(host)
-            .filter(|stored| stored.members.len() == 1)?;
+        let stored = view.stored_data(host).filter(|stored| stored.members.len() == 1)?;
         stored
             .log
             .as_ref()
@@ -73,24 +64,18 @@ fn forced(spec: &MemberSpec, view: &View) -> Option<RestoredAlone> {
             .map(|log| log.cluster_id)
     };
     let mut others = view.specs.keys().filter(|host| **host != spec.host);
-    let has_twin = view
-        .cluster
-        .status(&spec.host)
-        .is_some_and(|status| view.cluster.has_twin(status))
-        || alone_in(&spec.host).is_some_and(|id| others.any(|other| alone_in(other) == Some(id)));
+    let has_twin =
+        view.cluster.status(&spec.host).is_some_and(|status| view.cluster.has_twin(status))
+            || alone_in(&spec.host)
+                .is_some_and(|id| others.any(|other| alone_in(other) == Some(id)));
     has_twin.then_some(RestoredAlone::SameClusterId)
 }
 
 fn without_flags(spec: &MemberSpec, view: &View) -> Option<RestoredAlone> {
-    let own = view
-        .held_data(&spec.host)
-        .filter(|own| own.database.member_ids.len() == 1)?;
+    let own = view.held_data(&spec.host).filter(|own| own.database.member_ids.len() == 1)?;
     let twins = view.held_copies().filter(|other| own.is_twin_of(other));
     let twins: Vec<_> = twins.map(|twin| twin.source.to_string()).collect();
-    let listed = view
-        .cluster
-        .status(&spec.host)
-        .and_then(|s| s.members.as_deref());
+    let listed = view.cluster.status(&spec.host).and_then(|s| s.members.as_deref());
     let has_defaults = view.specs.len() > 1
         && own.database.member_ids == [DEFAULT_MEMBER_ID]
         && spec.peer_address() != "localhost"
@@ -105,9 +90,6 @@ fn without_flags(spec: &MemberSpec, view: &View) -> Option<RestoredAlone> {
 /// become a new cluster, and comparing them with any member list means nothing.
 pub fn is_scattered(view: &View) -> bool {
     let is_alone = |spec: &MemberSpec| restored_alone(spec, view).is_some();
-    let mut working = view
-        .specs
-        .values()
-        .filter(|spec| view.is_in_step(&spec.host));
+    let mut working = view.specs.values().filter(|spec| view.is_in_step(&spec.host));
     working.all(is_alone) && view.specs.values().any(is_alone)
 }

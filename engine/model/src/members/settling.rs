@@ -21,11 +21,7 @@ pub enum Settling {
 impl Settling {
     /// What the cluster is in the middle of, if that may be the only reason why the plan is refused.
     pub fn behind_refusal(plan: &Plan, view: &View) -> Option<Self> {
-        let mut refusing = plan
-            .requires
-            .iter()
-            .filter(|guard| guard.refuses())
-            .peekable();
+        let mut refusing = plan.requires.iter().filter(|guard| guard.refuses()).peekable();
         refusing.peek()?;
         let may_settle = |guard: &Guard| guard.rules().health >= Health::MaySettle;
         if !refusing.all(|guard| guard.demands(may_settle)) {
@@ -35,22 +31,12 @@ impl Settling {
     }
 
     fn from_view(view: &View) -> Option<Self> {
-        if let Some(host) = view
-            .cluster
-            .members
-            .keys()
-            .find(|host| is_starting(host, view))
-        {
+        if let Some(host) = view.cluster.members.keys().find(|host| is_starting(host, view)) {
             return Some(Self::Start(host.clone()));
         }
-        let voters = view
-            .cluster
-            .serving()
-            .filter(|(_, status)| !status.is_learner);
+        let voters = view.cluster.serving().filter(|(_, status)| !status.is_learner);
         let leaders: Vec<_> = voters.map(|(_, status)| status.leader).collect();
-        let is_undecided = leaders
-            .iter()
-            .any(|leader| *leader == 0 || *leader != leaders[0]);
+        let is_undecided = leaders.iter().any(|leader| *leader == 0 || *leader != leaders[0]);
         if is_undecided && leaders.len() >= quorum(view.quorum().voters) {
             return Some(Self::Election);
         }
@@ -82,11 +68,7 @@ fn is_starting(host: &HostName, view: &View) -> bool {
         MemberProbe::Serving(status) => status.leader == 0,
         MemberProbe::Silent { cause, .. } => *cause != SilentCause::Down && cause.is_about_member(),
     };
-    let age_ms = || {
-        view.facts(host)?
-            .process_ages_ms
-            .get(&view.member_process(host)?.pid)
-    };
+    let age_ms = || view.facts(host)?.process_ages_ms.get(&view.member_process(host)?.pid);
     is_unready && age_ms().is_some_and(|ms| *ms < START_MS)
 }
 
@@ -97,11 +79,7 @@ mod tests {
 
     /// Three members, each with the leader that it reports.
     fn view(leaders: [u64; 3]) -> View {
-        let member = |id| Member {
-            id,
-            name: format!("etcd{id}"),
-            ..Member::default()
-        };
+        let member = |id| Member { id, name: format!("etcd{id}"), ..Member::default() };
         let mut view = View::default();
         for (member_id, leader) in (1..).zip(leaders) {
             let status = MemberStatus {
@@ -122,10 +100,7 @@ mod tests {
     fn an_election_lasts_until_all_report_the_same_leader() {
         assert_eq!(Settling::from_view(&view([1, 1, 1])), None);
         for leaders in [[0, 0, 0], [1, 0, 1], [1, 2, 2]] {
-            assert_eq!(
-                Settling::from_view(&view(leaders)),
-                Some(Settling::Election)
-            );
+            assert_eq!(Settling::from_view(&view(leaders)), Some(Settling::Election));
         }
     }
 }

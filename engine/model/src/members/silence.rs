@@ -40,14 +40,10 @@ impl MemberSpec {
     /// shows that, there is no need to wait any longer.
     pub fn if_leaderless(&self, facts: &HostFacts) -> Option<MemberProbe> {
         let listener = facts.ports.get(&self.client_port)?.as_ref()?;
-        facts
-            .log
-            .leaderless
-            .contains(&listener.pid)
-            .then(|| MemberProbe::Silent {
-                cause: SilentCause::NoLeader,
-                detail: WAITS_FOR_LEADER.to_owned(),
-            })
+        facts.log.leaderless.contains(&listener.pid).then(|| MemberProbe::Silent {
+            cause: SilentCause::NoLeader,
+            detail: WAITS_FOR_LEADER.to_owned(),
+        })
     }
 }
 
@@ -78,10 +74,7 @@ impl SilentCause {
 
     /// Otherwise this machine lacks a route, a certificate or a login, and the member may well serve.
     pub const fn is_about_member(self) -> bool {
-        matches!(
-            self,
-            Self::Down | Self::NoLeader | Self::Timeout | Self::Refused | Self::Error
-        )
+        matches!(self, Self::Down | Self::NoLeader | Self::Timeout | Self::Refused | Self::Error)
     }
 }
 
@@ -108,10 +101,8 @@ impl View {
         };
         if let Some((cause, detail)) = explained() {
             let silent = MemberProbe::Silent { cause, detail };
-            if let Some(MemberProbe::Silent {
-                cause: SilentCause::NoCertificate,
-                detail,
-            }) = self.cluster.members.insert(host.clone(), silent)
+            if let Some(MemberProbe::Silent { cause: SilentCause::NoCertificate, detail }) =
+                self.cluster.members.insert(host.clone(), silent)
             {
                 self.unusable_certificates = Some(detail);
             }
@@ -130,10 +121,7 @@ pub fn question_for_host(view: &View, host: &HostName) -> Option<ProbeRequest> {
         // After a timeout the host is probably gone, and waiting for SSH would delay each guard.
         None => !matches!(cause, SilentCause::HostUnreachable | SilentCause::Timeout),
     };
-    let mut request = ProbeRequest {
-        log_of: Some(spec.unit.clone()),
-        ..running_probe(spec)
-    };
+    let mut request = ProbeRequest { log_of: Some(spec.unit.clone()), ..running_probe(spec) };
     // The process that held the lock may have crashed since.
     if view.data_dir(host).is_some_and(|dir| dir.is_locked) {
         request.data_dirs = spec.data_dirs();
@@ -194,10 +182,7 @@ fn unexplained<'v>(view: &'v View, host: &HostName) -> Option<(SilentCause, &'v 
     use SilentCause::{Denied, Down, Elsewhere, NoLeader};
     match view.cluster.members.get(host)? {
         MemberProbe::Serving(_)
-        | MemberProbe::Silent {
-            cause: Down | Elsewhere | NoLeader | Denied,
-            ..
-        } => None,
+        | MemberProbe::Silent { cause: Down | Elsewhere | NoLeader | Denied, .. } => None,
         MemberProbe::Silent { cause, detail } => Some((*cause, detail)),
     }
 }
@@ -247,9 +232,7 @@ fn explain(
                 "a process holds the lock on the database in {dir}: etcd may run in a container"
             )
         });
-        return several
-            .or(locked.filter(|_| is_closed))
-            .map(|why| (SilentCause::Elsewhere, why));
+        return several.or(locked.filter(|_| is_closed)).map(|why| (SilentCause::Elsewhere, why));
     };
     if let Some(why) = listens_elsewhere(spec, process).filter(|_| is_closed) {
         return Some((SilentCause::Elsewhere, why));
@@ -293,9 +276,7 @@ fn explain_in_pod(
 
 fn is_locked(spec: &MemberSpec, facts: &HostFacts, view: &View) -> bool {
     let newest = facts.data_dirs.get(&spec.data_dir);
-    newest
-        .or(view.data_dir(&spec.host))
-        .is_some_and(|dir| dir.is_locked)
+    newest.or(view.data_dir(&spec.host)).is_some_and(|dir| dir.is_locked)
 }
 
 /// Whether the member may be another user's etcd, whose data directory can't be seen. A plain
@@ -321,11 +302,7 @@ fn absence(spec: &MemberSpec, facts: &HostFacts, view: &View) -> Option<String> 
     if may_run {
         return None;
     }
-    if facts
-        .container
-        .as_ref()
-        .is_some_and(|found| !found.network.is_hosts)
-    {
+    if facts.container.as_ref().is_some_and(|found| !found.network.is_hosts) {
         return Some("it has no process".to_owned());
     }
     let listener = |port| Some(facts.ports.get(&port)?.as_ref().map(|found| (port, found)));
@@ -337,9 +314,7 @@ fn absence(spec: &MemberSpec, facts: &HostFacts, view: &View) -> Option<String> 
         }
         (Some((port, other)), None) | (None, Some((port, other))) if is_other_program(other) => {
             let Listener { command, pid } = other;
-            Some(format!(
-                "`{command}` (process {pid}) listens on port {port} instead of etcd"
-            ))
+            Some(format!("`{command}` (process {pid}) listens on port {port} instead of etcd"))
         }
         // A program on both ports may be the proxy of a container.
         _ => None,
@@ -364,11 +339,7 @@ fn runs_outside_unit(
     let may_be_member = |p: &EtcdProcess| {
         own == Some(p) || p.data_dir.is_none() || listener.is_some_and(|found| found.pid == p.pid)
     };
-    facts
-        .etcd_processes
-        .iter()
-        .filter(is_other)
-        .any(may_be_member)
+    facts.etcd_processes.iter().filter(is_other).any(may_be_member)
         || listener.is_some_and(is_other_program)
 }
 

@@ -63,12 +63,8 @@ impl Medium {
 
 impl SizeClass {
     /// All, smallest first.
-    pub const ALL: [SizeClass; 4] = [
-        SizeClass::Small,
-        SizeClass::Medium,
-        SizeClass::Large,
-        SizeClass::Xlarge,
-    ];
+    pub const ALL: [SizeClass; 4] =
+        [SizeClass::Small, SizeClass::Medium, SizeClass::Large, SizeClass::Xlarge];
 
     /// The name, as in a runbook.
     pub const fn as_str(self) -> &'static str {
@@ -98,10 +94,7 @@ impl SizeClass {
     /// The smallest size for this many nodes.
     pub fn for_nodes(nodes: u64) -> Self {
         let is_enough = |size: &Self| size.nodes_below().is_none_or(|below| nodes < below);
-        Self::ALL
-            .into_iter()
-            .find(is_enough)
-            .unwrap_or(SizeClass::Xlarge)
+        Self::ALL.into_iter().find(is_enough).unwrap_or(SizeClass::Xlarge)
     }
 
     /// What each of its hosts must have.
@@ -112,13 +105,7 @@ impl SizeClass {
             SizeClass::Large => (8, 32, 200, Medium::Nvme, 10_000),
             SizeClass::Xlarge => (16, 64, 500, Medium::Nvme, 10_000),
         };
-        Requirement {
-            cores,
-            memory: memory * GB,
-            disk: disk * GB,
-            medium,
-            mbit,
-        }
+        Requirement { cores, memory: memory * GB, disk: disk * GB, medium, mbit }
     }
 }
 
@@ -174,21 +161,10 @@ pub fn rows(spec: &MemberSpec, facts: &HostFacts, size: SizeClass) -> Vec<Sizing
         row(
             "cores",
             required.cores.to_string(),
-            (
-                cores.to_string(),
-                compare(cores.into(), required.cores.into()),
-            ),
+            (cores.to_string(), compare(cores.into(), required.cores.into())),
         ),
-        row(
-            "memory",
-            gb(required.memory),
-            (gb(memory), compare(memory, required.memory)),
-        ),
-        row(
-            "disk",
-            gb(required.disk),
-            disk_size(facts.disks.get(&spec.data_dir), required.disk),
-        ),
+        row("memory", gb(required.memory), (gb(memory), compare(memory, required.memory))),
+        row("disk", gb(required.disk), disk_size(facts.disks.get(&spec.data_dir), required.disk)),
         row(
             "disk kind",
             match required.medium {
@@ -209,12 +185,7 @@ fn disk_size(disk: Option<&DiskFacts>, required: u64) -> (String, Fit) {
     match disk.filter(|d| d.total > 0) {
         None => ("not reported by the host".to_owned(), Fit::Unknown),
         Some(disk) => {
-            let text = format!(
-                "{}, {} free on {}",
-                gb(disk.total),
-                gb(disk.available),
-                disk.mount
-            );
+            let text = format!("{}, {} free on {}", gb(disk.total), gb(disk.available), disk.mount);
             (text, Fit::of(disk.total >= required))
         }
     }
@@ -256,17 +227,12 @@ fn medium(device: &BlockDevice) -> Option<Medium> {
 fn network_speed(link: Option<&LinkFacts>, required: u32) -> (String, Fit) {
     match link {
         None => ("no interface has its address".to_owned(), Fit::Unknown),
-        Some(LinkFacts {
-            interface,
-            mbit: None,
-        }) => (format!("virtual or down ({interface})"), Fit::Unknown),
-        Some(LinkFacts {
-            interface,
-            mbit: Some(mbit),
-        }) => (
-            format!("{} ({interface})", gbit(*mbit)),
-            Fit::of(*mbit >= required),
-        ),
+        Some(LinkFacts { interface, mbit: None }) => {
+            (format!("virtual or down ({interface})"), Fit::Unknown)
+        }
+        Some(LinkFacts { interface, mbit: Some(mbit) }) => {
+            (format!("{} ({interface})", gbit(*mbit)), Fit::of(*mbit >= required))
+        }
     }
 }
 

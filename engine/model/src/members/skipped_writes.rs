@@ -31,12 +31,8 @@ pub fn members_in_doubt(view: &View) -> Vec<&HostName> {
         let Some(vitals) = view.vitals.get(host) else {
             return false;
         };
-        let may_be_idle = vitals
-            .metrics()
-            .is_none_or(|metrics| metrics.puts == Some(0.0));
-        let has_files = view
-            .data_dir(host)
-            .is_some_and(|dir| dir.has_member || dir.is_unreadable);
+        let may_be_idle = vitals.metrics().is_none_or(|metrics| metrics.puts == Some(0.0));
+        let has_files = view.data_dir(host).is_some_and(|dir| dir.has_member || dir.is_unreadable);
         may_be_idle && has_files && !view.is_read_in_run(host)
     };
     let serving = view.cluster.serving();

@@ -44,11 +44,7 @@ impl Vitals {
     }
 
     pub fn metrics(&self) -> Option<&Metrics> {
-        self.latest()
-            .metrics
-            .as_ref()
-            .or(self.first.metrics.as_ref())
-            .ok()
+        self.latest().metrics.as_ref().or(self.first.metrics.as_ref()).ok()
     }
 }
 
@@ -101,20 +97,16 @@ pub struct Metrics {
 impl Metrics {
     /// Reads Prometheus' text format. None if these aren't the metrics of an etcd member.
     pub fn parse(text: &str) -> Option<Self> {
-        let own = text
-            .lines()
-            .filter(|line| line.starts_with("etcd_") || line.starts_with("process_"));
+        let own =
+            text.lines().filter(|line| line.starts_with("etcd_") || line.starts_with("process_"));
         let all: Vec<(&str, f64)> = own
             .filter_map(|line| {
                 let (series, value) = line.rsplit_once(' ')?;
                 Some((series, value.parse().ok()?))
             })
             .collect();
-        let get = |name: &str| {
-            all.iter()
-                .find(|(series, _)| *series == name)
-                .map(|(_, value)| *value)
-        };
+        let get =
+            |name: &str| all.iter().find(|(series, _)| *series == name).map(|(_, value)| *value);
         let difference = |a, b| Some(get(a)? - get(b)?);
         let durations = |name: &str, limit_s: f64| {
             let count = get(&format!("{name}_count"))?;
@@ -123,11 +115,7 @@ impl Metrics {
                     && label(series, "le").and_then(|le| le.parse::<f64>().ok()) >= Some(limit_s)
             };
             let (_, fast) = all.iter().find(|(series, _)| is_limit(series))?;
-            Some(Durations {
-                count,
-                total_s: get(&format!("{name}_sum"))?,
-                slow: count - fast,
-            })
+            Some(Durations { count, total_s: get(&format!("{name}_sum"))?, slow: count - fast })
         };
         let peers = |is_active: bool| {
             let matching = all.iter().filter(|(series, value)| {
@@ -140,10 +128,7 @@ impl Metrics {
         get("etcd_server_has_leader")?;
         Some(Self {
             syncs: durations("etcd_disk_wal_fsync_duration_seconds", thresholds::SYNC_S),
-            commits: durations(
-                "etcd_disk_backend_commit_duration_seconds",
-                thresholds::COMMIT_S,
-            ),
+            commits: durations("etcd_disk_backend_commit_duration_seconds", thresholds::COMMIT_S),
             keys: get("etcd_debugging_mvcc_keys_total"),
             puts: get("etcd_mvcc_put_total"),
             leader_changes: get("etcd_server_leader_changes_seen_total"),
@@ -178,11 +163,7 @@ impl Metrics {
 }
 
 fn label<'a>(series: &'a str, name: &str) -> Option<&'a str> {
-    series
-        .split_once(&format!("{name}=\""))?
-        .1
-        .split('"')
-        .next()
+    series.split_once(&format!("{name}=\""))?.1.split('"').next()
 }
 
 impl View {
@@ -209,21 +190,15 @@ impl View {
             .cluster
             .serving()
             .find(|(_, status)| status.leader == status.member_id && status.raft_term == 2)?;
-        let started_s: i64 = format!("{:.0}", self.vitals.get(host)?.metrics()?.started_s?)
-            .parse()
-            .ok()?;
-        let offset_s = self
-            .facts(host)
-            .map_or(0, |facts| facts.clock_offset_ms / 1000);
+        let started_s: i64 =
+            format!("{:.0}", self.vitals.get(host)?.metrics()?.started_s?).parse().ok()?;
+        let offset_s = self.facts(host).map_or(0, |facts| facts.clock_offset_ms / 1000);
         Some((self.now + offset_s - started_s).max(0))
     }
 
     /// Whether the read took too long, apart from the way between this machine and the member.
     pub fn is_slow_read(&self, host: &HostName, read: &RaftRead) -> bool {
-        let way_ms = self
-            .cluster
-            .status(host)
-            .map_or(0, |status| status.latency_us / 1000);
+        let way_ms = self.cluster.status(host).map_or(0, |status| status.latency_us / 1000);
         match read {
             RaftRead::Answered { ms } => {
                 ms.saturating_sub(way_ms) as f64 > thresholds::REQUEST_S * 1000.0
@@ -252,17 +227,12 @@ impl View {
 
     /// Whether the member answers, and knows a leader.
     pub fn is_led(&self, host: &HostName) -> bool {
-        self.cluster
-            .status(host)
-            .is_some_and(|status| status.leader != 0)
+        self.cluster.status(host).is_some_and(|status| status.leader != 0)
     }
 
     /// Whether the member knows a leader, but reads or writes through it time out.
     pub fn is_stalled(&self, host: &HostName) -> bool {
-        let second = self
-            .vitals
-            .get(host)
-            .and_then(|vitals| vitals.second.as_ref());
+        let second = self.vitals.get(host).and_then(|vitals| vitals.second.as_ref());
         second.is_some_and(|sample| matches!(sample.read, RaftRead::TimedOut { .. }))
             || skipped_writes(self, host).is_some()
     }
@@ -270,16 +240,9 @@ impl View {
     /// Like [`View::quorum`], but a stalled member isn't healthy. Remedies don't use this: a cluster
     /// that is only overloaded must never be rebuilt.
     pub fn working_quorum(&self) -> Quorum {
-        let stalled = self
-            .specs
-            .keys()
-            .filter(|host| self.is_stalled(host))
-            .count();
+        let stalled = self.specs.keys().filter(|host| self.is_stalled(host)).count();
         let quorum = self.quorum();
-        Quorum {
-            healthy: quorum.healthy.saturating_sub(stalled),
-            ..quorum
-        }
+        Quorum { healthy: quorum.healthy.saturating_sub(stalled), ..quorum }
     }
 
     /// Like [`View::has_quorum`], but false if every member that knows a leader is stalled.

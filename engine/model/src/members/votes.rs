@@ -57,9 +57,7 @@ impl Votes {
         candidates: impl Iterator<Item = &'s MemberStatus>,
     ) -> Option<&'s MemberStatus> {
         let keeps_up = |status: &&MemberStatus| {
-            let lag = leader
-                .raft_applied_index
-                .saturating_sub(status.raft_applied_index);
+            let lag = leader.raft_applied_index.saturating_sub(status.raft_applied_index);
             self.has_vote(status) && status.leader == leader.member_id && lag <= MAX_LAG_ENTRIES
         };
         let fit = candidates.filter(keeps_up);

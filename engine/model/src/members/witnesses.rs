@@ -48,11 +48,7 @@ pub fn witnesses<'a>(view: &'a View, further: &'a FurtherAnswers) -> Vec<Witness
         has_diverged: false,
     };
     let on_hosts = view.cluster.serving().map(|(host, status)| Witness {
-        peer_urls: view
-            .specs
-            .get(host)
-            .map(MemberSpec::peer_urls)
-            .unwrap_or_default(),
+        peer_urls: view.specs.get(host).map(MemberSpec::peer_urls).unwrap_or_default(),
         has_read: further.reads.contains(host),
         has_diverged: view.cluster.is_in_minority(host) || view.cluster.has_twin(status),
         ..outsider(status)
@@ -76,15 +72,10 @@ pub fn outsiders_to_ask(view: &View) -> Vec<(Member, MemberSpec)> {
 }
 
 fn way_to(member: &Member, known: &MemberSpec) -> Option<MemberSpec> {
-    let client_url = member
-        .client_urls
-        .iter()
-        .find_map(|url| EndpointUrl::parse(url));
+    let client_url = member.client_urls.iter().find_map(|url| EndpointUrl::parse(url));
     let on_same_host = client_url.as_ref().filter(|url| url.is_loopback());
     Some(MemberSpec {
-        address: member
-            .address()
-            .or(on_same_host.map(|url| url.host.clone()))?,
+        address: member.address().or(on_same_host.map(|url| url.host.clone()))?,
         client_port: client_url.map_or(known.client_port, |url| url.port),
         listen_address: None,
         runs_at: None,

@@ -115,10 +115,7 @@ impl FileContent {
                 kind: FileKind::File,
                 ours: true,
                 secret: true,
-                sha256: file
-                    .text
-                    .as_ref()
-                    .map(|text| sha256(text.expose().as_bytes())),
+                sha256: file.text.as_ref().map(|text| sha256(text.expose().as_bytes())),
                 ..FileFacts::default()
             },
             FileContent::Link { target } => FileFacts {
@@ -608,24 +605,16 @@ impl Action {
     /// The path and the patch, if it patches a file.
     pub fn patch(&self) -> Option<(&str, &FilePatch)> {
         match self {
-            Action::WriteFile {
-                path,
-                content: FileContent::Patched(patch),
-                ..
-            } => Some((path, patch)),
+            Action::WriteFile { path, content: FileContent::Patched(patch), .. } => {
+                Some((path, patch))
+            }
             _ => None,
         }
     }
 
     /// Whether it's a trial restore whose result stays.
     pub const fn is_kept_trial(&self) -> bool {
-        matches!(
-            self,
-            Action::TrialRestore {
-                kept_for: Some(_),
-                ..
-            }
-        )
+        matches!(self, Action::TrialRestore { kept_for: Some(_), .. })
     }
 
     pub const fn is_reboot(&self) -> bool {
@@ -798,10 +787,7 @@ fn yes() -> bool {
     true
 }
 
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde calls it with a reference"
-)]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it with a reference")]
 fn is_true(value: &bool) -> bool {
     *value
 }

@@ -23,18 +23,8 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
     match action {
         Action::User { name, .. } => host.users.extend([(name.clone(), true)]),
         Action::Directory { path, access } => create_directory(host, path, access),
-        Action::WriteFile {
-            path,
-            content,
-            access,
-        } => write_content(host, path, content, access),
-        Action::Upload {
-            dest,
-            sha256,
-            size,
-            access,
-            ..
-        } => {
+        Action::WriteFile { path, content, access } => write_content(host, path, content, access),
+        Action::Upload { dest, sha256, size, access, .. } => {
             let file = FileFacts {
                 kind: FileKind::File,
                 size: size.unwrap_or(0),
@@ -44,13 +34,7 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
             };
             write_file(host, dest, access, file);
         }
-        Action::CopyBinary {
-            dest,
-            sha256,
-            size,
-            access,
-            ..
-        } => {
+        Action::CopyBinary { dest, sha256, size, access, .. } => {
             let file = FileFacts {
                 kind: FileKind::File,
                 size: *size,
@@ -62,18 +46,11 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
         }
         Action::SetAccess { path, change, .. } => set_access(host, path, change),
         Action::Tree { path, change } => change_tree(host, path, change),
-        Action::CopyOver {
-            source,
-            dest,
-            access,
-        } => copy_over(host, source, dest, access),
+        Action::CopyOver { source, dest, access } => copy_over(host, source, dest, access),
         Action::CopyFile { path, copy } => copy_file(host, path, copy),
-        Action::Line {
-            path,
-            line,
-            pattern,
-            access,
-        } => set_line(host, path, line.as_deref(), pattern.as_deref(), access),
+        Action::Line { path, line, pattern, access } => {
+            set_line(host, path, line.as_deref(), pattern.as_deref(), access)
+        }
         Action::Sysctl { name, value } => {
             host.sysctls.insert(name.clone(), value.clone());
         }
@@ -84,26 +61,17 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
             host.dirs.insert(path.clone(), DirFacts::default());
         }
         Action::InstallPackages { packages } => install_etcd(host, packages),
-        Action::Service {
-            unit,
-            state,
-            enabled,
-            ..
-        } => set_service(host, unit, *state, *enabled),
-        Action::StaticPod {
-            name, aside, state, ..
-        } => static_pod::move_manifest(host, name, aside, *state),
+        Action::Service { unit, state, enabled, .. } => set_service(host, unit, *state, *enabled),
+        Action::StaticPod { name, aside, state, .. } => {
+            static_pod::move_manifest(host, name, aside, *state)
+        }
         Action::Container { is_held, .. } => set_container(host, action, *is_held),
         Action::Pod { service, state, .. } => set_service(host, service, *state, None),
         Action::MoveDataDir { from, to, aside } => move_data_dir(host, from, to, aside),
         Action::ArchiveDataDir { data_dir, aside } => archive_data_dir(host, data_dir, aside),
-        Action::RestoreDataDir {
-            data_dir,
-            wal_dir,
-            owner,
-            origin,
-            ..
-        } => restore_data_dir(host, data_dir, wal_dir.as_ref(), owner, origin),
+        Action::RestoreDataDir { data_dir, wal_dir, owner, origin, .. } => {
+            restore_data_dir(host, data_dir, wal_dir.as_ref(), owner, origin)
+        }
         // Only the host knows which binaries an archive contains, and what a command does.
         Action::InstallArchive { .. } | Action::Shell { .. } => {}
         // Undo only: no step is planned after them.
@@ -133,10 +101,7 @@ fn owner(host: &HostFacts, access: &Access) -> String {
 }
 
 fn set_access(host: &mut HostFacts, path: &str, change: &AccessChange) {
-    let file = host
-        .files
-        .get_mut(path)
-        .filter(|file| file.kind != FileKind::Absent);
+    let file = host.files.get_mut(path).filter(|file| file.kind != FileKind::Absent);
     let file = file.map(|file| (&mut file.mode, &mut file.owner, &mut file.group));
     let dir = host.dirs.get_mut(path).filter(|dir| dir.exists);
     let dir = dir.map(|dir| (&mut dir.mode, &mut dir.owner, &mut dir.group));
@@ -157,15 +122,9 @@ fn change_tree(host: &mut HostFacts, top: &str, change: &TreeChange) {
     for path in paths_within(&host.trees, top) {
         host.trees.remove(&path);
     }
-    let known = [
-        paths_within(&host.files, top),
-        paths_within(&host.dirs, top),
-    ];
+    let known = [paths_within(&host.files, top), paths_within(&host.dirs, top)];
     for path in known.into_iter().flatten() {
-        let is_file = host
-            .files
-            .get(&path)
-            .is_some_and(|file| file.kind == FileKind::File);
+        let is_file = host.files.get(&path).is_some_and(|file| file.kind == FileKind::File);
         match change {
             TreeChange::Remove | TreeChange::RemoveWithoutUndo => {
                 remove_file(host, &path);
@@ -180,36 +139,19 @@ fn change_tree(host: &mut HostFacts, top: &str, change: &TreeChange) {
 
 fn copy_over(host: &mut HostFacts, source: &str, dest: &str, change: &AccessChange) {
     let original = host.files.get(source).cloned().unwrap_or_default();
-    let access = change.applied_to(&Access {
-        mode: original.mode,
-        owner: None,
-        group: None,
-    });
+    let access = change.applied_to(&Access { mode: original.mode, owner: None, group: None });
     if let Some(text) = &original.content {
         read_again(host, dest, text);
     }
-    let copy = FileFacts {
-        kind: FileKind::File,
-        target: None,
-        ours: true,
-        edited: false,
-        ..original
-    };
+    let copy =
+        FileFacts { kind: FileKind::File, target: None, ours: true, edited: false, ..original };
     write_file(host, dest, &access, copy);
 }
 
 fn create_directory(host: &mut HostFacts, path: &str, access: &Access) {
-    let parent = DirFacts {
-        exists: true,
-        mode: 0o755,
-        owner: host.user.clone(),
-        ..DirFacts::default()
-    };
-    let before = host
-        .dirs
-        .get(path)
-        .filter(|dir| dir.exists)
-        .unwrap_or(&parent);
+    let parent =
+        DirFacts { exists: true, mode: 0o755, owner: host.user.clone(), ..DirFacts::default() };
+    let before = host.dirs.get(path).filter(|dir| dir.exists).unwrap_or(&parent);
     let owner = access.owner.as_ref().unwrap_or(&before.owner);
     let kept_group = (*owner == before.owner).then(|| before.group.clone());
     let created = DirFacts {
@@ -369,11 +311,7 @@ fn reboot(host: &mut HostFacts) {
         }
     }
     for (unit, service) in host.services.clone() {
-        let state = if service.enabled {
-            ServiceState::Running
-        } else {
-            ServiceState::Stopped
-        };
+        let state = if service.enabled { ServiceState::Running } else { ServiceState::Stopped };
         set_service(host, &unit, state, None);
     }
 }
@@ -391,17 +329,10 @@ fn set_service(host: &mut HostFacts, unit: &str, state: ServiceState, enabled: O
 }
 
 fn set_container(host: &mut HostFacts, action: &Action, is_held: bool) {
-    let was_held = host
-        .container
-        .as_mut()
-        .is_some_and(|found| std::mem::replace(&mut found.is_held, is_held));
+    let was_held =
+        host.container.as_mut().is_some_and(|found| std::mem::replace(&mut found.is_held, is_held));
     if let Some((service, state)) = action.service_state() {
-        set_service(
-            host,
-            service,
-            state,
-            (is_held != was_held).then_some(was_held),
-        );
+        set_service(host, service, state, (is_held != was_held).then_some(was_held));
     }
 }
 
@@ -455,11 +386,7 @@ fn restore_data_dir(
     data.is_unreadable = false;
     owner.clone_into(&mut data.owner);
     data.origin = Some(origin.clone());
-    let created = DirFacts {
-        exists: true,
-        mode: 0o700,
-        owner: owner.to_owned(),
-        ..DirFacts::default()
-    };
+    let created =
+        DirFacts { exists: true, mode: 0o700, owner: owner.to_owned(), ..DirFacts::default() };
     host.dirs.insert(data_dir.clone(), created);
 }

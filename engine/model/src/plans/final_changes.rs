@@ -44,25 +44,15 @@ impl<'p> ChangesAhead<'p> {
             }
         }
 
-        let mut after_restore = plan
-            .steps()
-            .skip_while(|step| !restores_member(plan, step))
-            .peekable();
+        let mut after_restore =
+            plan.steps().skip_while(|step| !restores_member(plan, step)).peekable();
         let is_restore_ahead = after_restore.peek().is_some()
             && after_restore.all(|step| step.number >= next || !starts_member(plan, step));
         let mut stopped = Vec::new();
         if is_restore_ahead {
-            stopped.extend(
-                plan.members
-                    .values()
-                    .filter(|spec| leaves_old_cluster(plan, spec)),
-            );
+            stopped.extend(plan.members.values().filter(|spec| leaves_old_cluster(plan, spec)));
         }
-        Self {
-            stopped,
-            removals,
-            is_after_stop: false,
-        }
+        Self { stopped, removals, is_after_stop: false }
     }
 
     pub fn objection(
@@ -137,10 +127,7 @@ impl<'p> ChangesAhead<'p> {
     /// None if no member lists any of those that are to leave: nothing can be removed then.
     fn removal(&self, view: &View) -> Option<FinalChange> {
         let source = view.cluster.source_of_membership()?;
-        let listed = view
-            .cluster
-            .serving()
-            .flat_map(|(_, status)| status.members.iter().flatten());
+        let listed = view.cluster.serving().flat_map(|(_, status)| status.members.iter().flatten());
         let leaving = listed.filter(|member| self.removes(member));
         let leaving: Vec<_> = leaving.map(|member| member.id).collect();
         if leaving.is_empty() {
@@ -184,9 +171,8 @@ pub fn objection_to_new_cluster(
     further: &FurtherAnswers,
 ) -> Option<Objection> {
     let specs = hosts.iter().filter_map(|host| view.specs.get(host));
-    let change = FinalChange::NewCluster {
-        stopped: specs.flat_map(MemberSpec::peer_urls).collect(),
-    };
+    let change =
+        FinalChange::NewCluster { stopped: specs.flat_map(MemberSpec::peer_urls).collect() };
     objection(&change, Initiator::Operator, &witnesses(view, further)).or_else(|| {
         // Members that want a password report no list, but they have shown that they have a leader.
         let lists = left_behind(hosts, view, further);
@@ -203,26 +189,16 @@ pub fn removals_in(step: &PlanStep) -> impl Iterator<Item = Removal<'_>> {
     let actions = step.work.iter().flat_map(|work| &work.actions);
     actions.filter_map(|planned| match &planned.action {
         Action::ChangeCluster {
-            change:
-                ClusterChange::RemoveMember {
-                    name,
-                    id,
-                    peer_urls,
-                },
+            change: ClusterChange::RemoveMember { name, id, peer_urls },
             ..
-        } => Some(Removal {
-            name,
-            id: id.as_deref(),
-            peer_urls,
-        }),
+        } => Some(Removal { name, id: id.as_deref(), peer_urls }),
         _ => None,
     })
 }
 
 fn actions_on<'s>(step: &'s PlanStep, spec: &MemberSpec) -> impl Iterator<Item = &'s Action> {
     let work = step.work.iter().filter(|work| work.host == spec.host);
-    work.flat_map(|work| &work.actions)
-        .map(|planned| &planned.action)
+    work.flat_map(|work| &work.actions).map(|planned| &planned.action)
 }
 
 fn starts_member(plan: &Plan, step: &PlanStep) -> bool {
@@ -233,9 +209,7 @@ fn starts_member(plan: &Plan, step: &PlanStep) -> bool {
 }
 
 fn restores_member(plan: &Plan, step: &PlanStep) -> bool {
-    plan.members
-        .values()
-        .any(|spec| actions_on(step, spec).any(|action| restores(action, spec)))
+    plan.members.values().any(|spec| actions_on(step, spec).any(|action| restores(action, spec)))
 }
 
 /// A rehearsal restores into a directory of its own.

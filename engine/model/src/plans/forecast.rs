@@ -227,10 +227,9 @@ pub fn largest_prefixes<'k>(keys: impl Iterator<Item = &'k [u8]>) -> Vec<PrefixC
     }
     let mut counts = Vec::from_iter(counts);
     counts.sort_by_key(|(_, keys)| Reverse(*keys));
-    let named = counts.into_iter().map(|(prefix, keys)| PrefixCount {
-        prefix: KeyName(prefix.to_vec()).to_string(),
-        keys,
-    });
+    let named = counts
+        .into_iter()
+        .map(|(prefix, keys)| PrefixCount { prefix: KeyName(prefix.to_vec()).to_string(), keys });
     named.take(3).collect()
 }
 

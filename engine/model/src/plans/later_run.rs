@@ -86,18 +86,10 @@ mod tests {
 
     #[test]
     fn a_value_from_an_output_is_only_known_once_the_step_has_given_it() {
-        let output = Output {
-            name: "file".to_owned(),
-            step: 1,
-            host: HostName::here(),
-        };
-        let directory = Term::Constant {
-            value: Scalar::Text("/srv/".to_owned()),
-            from: Vec::new(),
-        };
-        let path = Term::Text {
-            parts: vec![directory, Term::Output { output }],
-        };
+        let output = Output { name: "file".to_owned(), step: 1, host: HostName::here() };
+        let directory =
+            Term::Constant { value: Scalar::Text("/srv/".to_owned()), from: Vec::new() };
+        let path = Term::Text { parts: vec![directory, Term::Output { output }] };
         let after = |given: Option<&str>| {
             let mut term = path.clone();
             term.fill_outputs(&|_| given.map(str::to_owned));

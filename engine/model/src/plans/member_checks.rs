@@ -155,10 +155,7 @@ impl Plan {
                     || step.pending_check().is_some()
                     || self.has_local_program(step))
         };
-        let step = self
-            .steps()
-            .find(is_risky)
-            .filter(|_| is_tight(self.quorum_before))?;
+        let step = self.steps().find(is_risky).filter(|_| is_tight(self.quorum_before))?;
         Some(format!(
             "only {} of {} members are healthy, so writes stop if the step \"{}\" harms one of them",
             self.quorum_before.healthy, self.quorum_before.voters, step.title
@@ -211,8 +208,7 @@ impl Plan {
         }
         let mut work = step.work.iter().filter(|work| work.host == *host);
         let starts = work.any(|work| {
-            self.planned_member_change(work)
-                .is_some_and(|change| change.runs_afterwards)
+            self.planned_member_change(work).is_some_and(|change| change.runs_afterwards)
         });
         if !starts || self.forecast.not_voting.contains(host) {
             return false;
@@ -226,8 +222,7 @@ impl Plan {
         });
         !has_new_data
             && so_far.iter().any(|work| {
-                self.planned_member_change(work)
-                    .is_some_and(|change| change.stops_at.is_some())
+                self.planned_member_change(work).is_some_and(|change| change.stops_at.is_some())
             })
     }
 
@@ -259,10 +254,8 @@ impl Plan {
     /// Whether the run fails if it ends without quorum. Only an `outage` or an override excuses that:
     /// a mere prediction of it doesn't.
     pub fn must_keep_quorum(&self) -> bool {
-        let ends_without_quorum = self
-            .steps()
-            .last()
-            .is_some_and(|step| !step.quorum_after.holds());
+        let ends_without_quorum =
+            self.steps().last().is_some_and(|step| !step.quorum_after.holds());
         let is_excused = self.items.contains(&PlanItem::OutageEnds) || self.accepts_lost_quorum();
         self.quorum_before.holds()
             && self.promise().min(self.at_stake()) > Promise::Nothing
@@ -352,10 +345,7 @@ impl Plan {
                 });
             }
         }
-        let mut changes = step
-            .work
-            .iter()
-            .filter_map(|work| self.planned_member_change(work));
+        let mut changes = step.work.iter().filter_map(|work| self.planned_member_change(work));
         if in_outage && changes.any(|change| change.runs_afterwards) {
             return Promise::EveryMember;
         }

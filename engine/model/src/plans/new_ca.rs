@@ -9,14 +9,7 @@ impl Plan {
     pub fn question_after_new_ca(&self) -> Option<usize> {
         let creates_ca = |planned: &PlannedAction| {
             planned.may_change()
-                && matches!(
-                    planned.action,
-                    Action::RotateCa {
-                        to: Rotation::Add,
-                        from: None,
-                        ..
-                    }
-                )
+                && matches!(planned.action, Action::RotateCa { to: Rotation::Add, from: None, .. })
         };
         let created = self.items.iter().position(|item| {
             matches!(item, PlanItem::Step(step)

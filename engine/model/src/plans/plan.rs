@@ -120,14 +120,9 @@ impl Plan {
         // A run may only watch members because of its programs `on here`. If those turn the hosts off,
         // it couldn't release a lock there.
         let may_turn_off = self.steps().any(|step| self.has_local_program(step));
-        let members = self
-            .members
-            .values()
-            .filter(|spec| !may_turn_off || spec.cluster == self.cluster);
-        for host in changed
-            .chain(members.map(|spec| &spec.host))
-            .filter(|host| !host.is_here())
-        {
+        let members =
+            self.members.values().filter(|spec| !may_turn_off || spec.cluster == self.cluster);
+        for host in changed.chain(members.map(|spec| &spec.host)).filter(|host| !host.is_here()) {
             all.entry(host).or_default().insert(&self.cluster);
         }
         for (host, clusters) in &self.locks {
@@ -219,10 +214,7 @@ impl Plan {
 
     /// The backups that the run applies a log to. Without them, that log seems useless.
     pub fn replay_bases(&self) -> Vec<KnownBackup> {
-        self.bases()
-            .flat_map(ReplayBase::backups)
-            .map(|path| KnownBackup::at_path(path))
-            .collect()
+        self.bases().flat_map(ReplayBase::backups).map(|path| KnownBackup::at_path(path)).collect()
     }
 
     /// What the run's salvage can't vouch for.
@@ -385,18 +377,12 @@ impl PlannedGuard {
     pub fn evaluate_by(&self, view: &View, judge: &dyn Fn(&Guard) -> Verdict) -> Verdict {
         let verdict = match &self.guard {
             // As for any lone guard, the verdict doesn't repeat the guard's text.
-            Guard::Condition {
-                condition: Term::Decided { verdict, .. },
-            } => verdict.clone(),
+            Guard::Condition { condition: Term::Decided { verdict, .. } } => verdict.clone(),
             Guard::Condition { condition } => condition.verdict(view, judge),
             built_in if self.negated => crate::condition::judge_under_not(built_in, judge),
             built_in => judge(built_in),
         };
-        if self.negated {
-            verdict.negate()
-        } else {
-            verdict
-        }
+        if self.negated { verdict.negate() } else { verdict }
     }
 
     /// Whether it says that the cluster is broken, which is why its data may go.
@@ -497,9 +483,7 @@ pub struct PlanStep {
 impl PlanStep {
     /// The check for delayed stops. Only a step whose work may stop members as a side effect has it.
     pub fn pending_check(&self) -> Option<&PlannedGuard> {
-        self.ensures
-            .first()
-            .filter(|guard| guard.is_pending_check())
+        self.ensures.first().filter(|guard| guard.is_pending_check())
     }
 
     /// What the step would do, if a rehearsal leaves it out.
@@ -606,9 +590,7 @@ impl Change {
             return (None, None);
         };
         let parts = summary.split_once(", ");
-        parts.map_or((Some(summary), None), |(main, more)| {
-            (Some(main), Some(more))
-        })
+        parts.map_or((Some(summary), None), |(main, more)| (Some(main), Some(more)))
     }
 }
 
@@ -655,18 +637,12 @@ pub enum OnFailure {
     RollbackBeforeIrreversible,
 }
 
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde calls it with a reference"
-)]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it with a reference")]
 const fn is_false(value: &bool) -> bool {
     !*value
 }
 
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde calls it with a reference"
-)]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it with a reference")]
 const fn is_zero(number: &u64) -> bool {
     *number == 0
 }

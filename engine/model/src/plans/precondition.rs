@@ -35,10 +35,7 @@ use crate::tree::is_within;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Precondition {
     /// The file can be created, replaced or removed, unless it already has this digest.
-    File {
-        path: String,
-        sha256: Option<String>,
-    },
+    File { path: String, sha256: Option<String> },
     /// The disk of this file isn't completely full.
     Room { path: String },
     /// The directory exists, or can be created.
@@ -96,30 +93,17 @@ pub fn preconditions(action: &Action, earlier: &[&Action]) -> Vec<Precondition> 
     let mut all = runtime_preconditions(action);
     all.extend(action.resources().flat_map(resource_preconditions));
     if let Action::InstallArchive { bin_dir, .. } = action {
-        all.push(Precondition::File {
-            path: format!("{bin_dir}/etcd"),
-            sha256: None,
-        });
+        all.push(Precondition::File { path: format!("{bin_dir}/etcd"), sha256: None });
     }
     if let Action::CopyBinary { dest, sha256, .. } = action {
-        all.push(Precondition::File {
-            path: dest.clone(),
-            sha256: Some(sha256.clone()),
-        });
+        all.push(Precondition::File { path: dest.clone(), sha256: Some(sha256.clone()) });
     }
     all.retain(|precondition| !precondition.is_touched_by(earlier));
     all
 }
 
 fn runtime_preconditions(action: &Action) -> Vec<Precondition> {
-    if let Action::Service {
-        unit,
-        manager: ServiceManager::Systemd,
-        state,
-        enabled,
-        ..
-    } = action
-    {
+    if let Action::Service { unit, manager: ServiceManager::Systemd, state, enabled, .. } = action {
         let unit = Precondition::Unit {
             name: unit.clone(),
             state: *state,
@@ -127,17 +111,8 @@ fn runtime_preconditions(action: &Action) -> Vec<Precondition> {
         };
         return vec![Precondition::Systemd, unit];
     }
-    if let Action::StaticPod {
-        manifest,
-        aside,
-        state,
-        ..
-    } = action
-    {
-        let mut all = vec![Precondition::File {
-            path: manifest.clone(),
-            sha256: None,
-        }];
+    if let Action::StaticPod { manifest, aside, state, .. } = action {
+        let mut all = vec![Precondition::File { path: manifest.clone(), sha256: None }];
         if *state != ServiceState::Running {
             let path = aside.clone();
             all.push(Precondition::Directory { path });
@@ -192,10 +167,7 @@ fn file_preconditions(path: &str, state: FileState<'_>) -> Vec<Precondition> {
         FileState::Absent => return vec![Precondition::File { path, sha256: None }],
         FileState::NewAccess(_) | FileState::AsBefore => return Vec::new(),
         // A digest could reveal a short secret.
-        FileState::Written {
-            content: FileContent::Secret(_),
-            ..
-        }
+        FileState::Written { content: FileContent::Secret(_), .. }
         | FileState::Line { .. }
         | FileState::Copied
         | FileState::SafetyCopy => None,
@@ -215,18 +187,10 @@ pub fn start_preconditions(
     let spec = installation.spec;
     let spares_etcd = earlier.iter().any(|action| stopped(action).is_some());
     let ports = listen_endpoints(installation).into_iter();
-    let mut all: Vec<_> = ports
-        .map(|endpoint| Precondition::Port {
-            endpoint,
-            spares_etcd,
-        })
-        .collect();
+    let mut all: Vec<_> =
+        ports.map(|endpoint| Precondition::Port { endpoint, spares_etcd }).collect();
     // Another service that stops may be the one that has the port.
-    if earlier
-        .iter()
-        .filter_map(|action| stopped(action))
-        .any(|name| name != spec.unit)
-    {
+    if earlier.iter().filter_map(|action| stopped(action)).any(|name| name != spec.unit) {
         all.clear();
     }
 
@@ -359,10 +323,7 @@ fn changes_place(resource: Resource<'_>, place: &str) -> bool {
         FileState::Directory(_)
             | FileState::NewAccess(_)
             | FileState::Absent
-            | FileState::Written {
-                content: FileContent::Link { .. },
-                ..
-            }
+            | FileState::Written { content: FileContent::Link { .. }, .. }
     );
     changes_access && is_within(place, path)
 }
@@ -370,23 +331,15 @@ fn changes_place(resource: Resource<'_>, place: &str) -> bool {
 fn may_free_space(resource: Resource<'_>) -> bool {
     matches!(
         resource,
-        Resource::File {
-            state: FileState::Absent,
-            ..
-        } | Resource::Cluster(ClusterChange::Defragment { .. })
+        Resource::File { state: FileState::Absent, .. }
+            | Resource::Cluster(ClusterChange::Defragment { .. })
     )
 }
 
 /// A patch only changes etcd's settings in a unit.
 fn may_define_unit(resource: Resource<'_>) -> bool {
     if let Resource::File { path, state } = resource {
-        let is_patch = matches!(
-            state,
-            FileState::Written {
-                content: FileContent::Patched(_),
-                ..
-            }
-        );
+        let is_patch = matches!(state, FileState::Written { content: FileContent::Patched(_), .. });
         return path.contains("/systemd/") && !is_patch;
     }
     matches!(resource, Resource::System(SystemChange::Etcd { .. }))
@@ -418,14 +371,11 @@ mod tests {
 
     #[test]
     fn a_file_is_checked_unless_its_place_changes_first() {
-        let directory = |path: &str| Action::Directory {
-            path: path.to_owned(),
-            access: Access::default(),
-        };
+        let directory =
+            |path: &str| Action::Directory { path: path.to_owned(), access: Access::default() };
         let is_checked = |earlier: Action| {
             let all = preconditions(&write("/etc/etcd/etcd.conf"), &[&earlier]);
-            all.iter()
-                .any(|one| matches!(one, Precondition::File { .. }))
+            all.iter().any(|one| matches!(one, Precondition::File { .. }))
         };
         assert!(is_checked(write("/etc/etcd/ca.crt")));
         assert!(is_checked(directory("/etc/etcd/pki")));
@@ -434,14 +384,10 @@ mod tests {
 
     #[test]
     fn a_full_disk_only_counts_if_nothing_is_removed_first() {
-        let removal = Action::RemoveFile {
-            path: "/var/log/large".to_owned(),
-            keeps_nothing: true,
-        };
+        let removal = Action::RemoveFile { path: "/var/log/large".to_owned(), keeps_nothing: true };
         let needs_room = |earlier: &[&Action]| {
             let all = preconditions(&write("/etc/file"), earlier);
-            all.iter()
-                .any(|one| matches!(one, Precondition::Room { .. }))
+            all.iter().any(|one| matches!(one, Precondition::Room { .. }))
         };
         assert!(needs_room(&[]));
         assert!(!needs_room(&[&removal]));

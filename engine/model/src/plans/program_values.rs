@@ -71,9 +71,7 @@ impl LateMessage {
     /// A condition that reads the same values.
     pub fn as_guard(&self) -> Guard {
         let parts = self.terms().cloned().collect();
-        Guard::Condition {
-            condition: Term::Text { parts },
-        }
+        Guard::Condition { condition: Term::Text { parts } }
     }
 
     pub fn is_known(&self, view: &View) -> bool {
@@ -95,9 +93,7 @@ impl LateMessage {
                 }
             },
         };
-        let text = view
-            .secrets
-            .mask(self.parts.iter().map(part_text).collect());
+        let text = view.secrets.mask(self.parts.iter().map(part_text).collect());
 
         let mut escaped = String::new();
         for c in text.chars() {
@@ -139,38 +135,24 @@ impl LateValues {
 
     /// Lines for a reviewer, to stand above the program.
     pub fn describe(&self) -> String {
-        let secrets = self.secrets.iter().map(|s| {
-            format!(
-                "{}={MASK}   # the secret {}\n",
-                s.variable, s.secret.parameter
-            )
-        });
+        let secrets = self
+            .secrets
+            .iter()
+            .map(|s| format!("{}={MASK}   # the secret {}\n", s.variable, s.secret.parameter));
         let inputs = self.inputs.iter().map(|i| {
             if is_generated(&i.variable) {
                 return format!("# known during the run: {}, from {}\n", i.name, i.host);
             }
-            format!(
-                "{}=...   # known during the run: {}, from {}\n",
-                i.variable, i.name, i.host
-            )
+            format!("{}=...   # known during the run: {}, from {}\n", i.variable, i.name, i.host)
         });
         let kind = if self.gives_secret { " as secret" } else { "" };
-        let gives = self
-            .gives
-            .iter()
-            .map(|name| format!("# gives {name}{kind}\n"));
-        let condition = self
-            .if_changed
-            .then(|| "# only if an earlier line changes something\n".to_owned());
+        let gives = self.gives.iter().map(|name| format!("# gives {name}{kind}\n"));
+        let condition =
+            self.if_changed.then(|| "# only if an earlier line changes something\n".to_owned());
         let message = self.message.iter();
         let message =
             message.map(|_| "# the values in braces are read during the run\n".to_owned());
-        secrets
-            .chain(message)
-            .chain(inputs)
-            .chain(gives)
-            .chain(condition)
-            .collect()
+        secrets.chain(message).chain(inputs).chain(gives).chain(condition).collect()
     }
 }
 
@@ -191,12 +173,8 @@ pub struct ProgramReport {
 
 /// The value that a program gives with this standard output.
 pub fn given_value(output: &[u8]) -> Option<SecretText> {
-    let text = std::str::from_utf8(output)
-        .ok()
-        .filter(|text| !text.contains('\0'))?;
-    Some(SecretText::new(
-        text.trim_end_matches(['\n', '\r']).to_owned(),
-    ))
+    let text = std::str::from_utf8(output).ok().filter(|text| !text.contains('\0'))?;
+    Some(SecretText::new(text.trim_end_matches(['\n', '\r']).to_owned()))
 }
 
 impl Action {
@@ -210,8 +188,7 @@ impl Action {
     /// Whether it's a program with `if changed` that has no reason to run, after these outcomes of the
     /// same attempt.
     pub fn is_needless_after(&self, earlier: &[Outcome]) -> bool {
-        self.late_values()
-            .is_some_and(|late| late.if_changed && !late.follows_change)
+        self.late_values().is_some_and(|late| late.if_changed && !late.follows_change)
             && !earlier.contains(&Outcome::Done { changed: true })
     }
 }

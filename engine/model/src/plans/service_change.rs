@@ -6,30 +6,10 @@ use crate::action::{Action, ServiceState};
 macro_rules! service_fields {
     ($action:expr) => {
         match $action {
-            Action::Service {
-                unit: name,
-                state,
-                wait_s,
-                ..
-            }
-            | Action::Container {
-                service: name,
-                state,
-                wait_s,
-                ..
-            }
-            | Action::Pod {
-                service: name,
-                state,
-                wait_s,
-                ..
-            }
-            | Action::StaticPod {
-                name,
-                state,
-                wait_s,
-                ..
-            } => Some((name, state, wait_s)),
+            Action::Service { unit: name, state, wait_s, .. }
+            | Action::Container { service: name, state, wait_s, .. }
+            | Action::Pod { service: name, state, wait_s, .. }
+            | Action::StaticPod { name, state, wait_s, .. } => Some((name, state, wait_s)),
             Action::User { .. }
             | Action::Directory { .. }
             | Action::WriteFile { .. }

@@ -56,10 +56,7 @@ impl Plan {
             }
             last = Some(state);
         }
-        Some(MemberChange {
-            stops_at,
-            runs_afterwards: last? != ServiceState::Stopped,
-        })
+        Some(MemberChange { stops_at, runs_afterwards: last? != ServiceState::Stopped })
     }
 
     /// The same for the actions that are expected to change something.
@@ -84,10 +81,7 @@ impl Plan {
             Some(Reach::Restarts) => (Some(0), true),
             Some(Reach::Stops) => (Some(0), false),
         };
-        Some(MemberChange {
-            stops_at,
-            runs_afterwards,
-        })
+        Some(MemberChange { stops_at, runs_afterwards })
     }
 
     /// Whether the host's member has no vote to lose when this step stops it: it is a learner, or the run
@@ -98,14 +92,9 @@ impl Plan {
         };
         let mut is_removed = false;
         for step in self.steps().take_while(|step| step.number <= number) {
-            let works = step
-                .work
-                .iter()
-                .filter(|work| step.number < number || work.host == *host);
+            let works = step.work.iter().filter(|work| step.number < number || work.host == *host);
             for planned in works.flat_map(|work| &work.actions) {
-                let is_stop = self
-                    .member_change(host, [&planned.action].into_iter())
-                    .is_some();
+                let is_stop = self.member_change(host, [&planned.action].into_iter()).is_some();
                 if step.number == number && is_stop {
                     break;
                 }
@@ -228,20 +217,14 @@ fn while_promoted_pod_starts(step: &PlanStep, before: Quorum) -> Option<Quorum> 
     let mut actions = step.work.iter().flat_map(|work| &work.actions);
     let promotes_first =
         actions.any(|planned| planned.action.join_method() == Some(JoinMethod::PromoteFirst));
-    promotes_first.then_some(Quorum {
-        voters: before.voters + 1,
-        ..before
-    })
+    promotes_first.then_some(Quorum { voters: before.voters + 1, ..before })
 }
 
 impl Action {
     /// The name of the member that it adds to the cluster.
     pub const fn added_member(&self) -> Option<&String> {
         match self {
-            Self::ChangeCluster {
-                change: ClusterChange::AddMember { name, .. },
-                ..
-            } => Some(name),
+            Self::ChangeCluster { change: ClusterChange::AddMember { name, .. }, .. } => Some(name),
             _ => None,
         }
     }
@@ -249,10 +232,9 @@ impl Action {
     /// The name of the member that it removes from the cluster.
     pub const fn removed_member(&self) -> Option<&String> {
         match self {
-            Self::ChangeCluster {
-                change: ClusterChange::RemoveMember { name, .. },
-                ..
-            } => Some(name),
+            Self::ChangeCluster { change: ClusterChange::RemoveMember { name, .. }, .. } => {
+                Some(name)
+            }
             _ => None,
         }
     }

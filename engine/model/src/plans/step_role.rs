@@ -48,20 +48,13 @@ impl StepRole {
 
     /// What a reviewer has to know about the step's role.
     pub fn notes(&self, plan: &Plan) -> impl Iterator<Item = String> {
-        let hook = self
-            .hook
-            .as_ref()
-            .map(|name| format!("hook {}", name.escape_debug()));
-        let cleanup = self.cleans_up_from.map(|from| {
-            format!(
-                "also after a failure from step {} on",
-                plan.shown_number(from)
-            )
-        });
+        let hook = self.hook.as_ref().map(|name| format!("hook {}", name.escape_debug()));
+        let cleanup = self
+            .cleans_up_from
+            .map(|from| format!("also after a failure from step {} on", plan.shown_number(from)));
         let may_fail = self.may_fail.then(|| "only warns if it fails".to_owned());
-        let reaction = self
-            .reacts_to
-            .map(|number| format!("undone after step {}", plan.shown_number(number)));
+        let reaction =
+            self.reacts_to.map(|number| format!("undone after step {}", plan.shown_number(number)));
         [hook, cleanup, may_fail, reaction].into_iter().flatten()
     }
 }

@@ -43,12 +43,7 @@ impl UnstoredDiffs {
 pub fn reveal(plan: &Plan) -> Plan {
     let mut shown = plan.clone();
     for_each_change(&mut shown, |_, change| {
-        if let Change::Changes {
-            diff,
-            unstored_diff: Some(unstored),
-            ..
-        } = change
-        {
+        if let Change::Changes { diff, unstored_diff: Some(unstored), .. } = change {
             *diff = Some(unstored.expose().to_owned());
         }
     });

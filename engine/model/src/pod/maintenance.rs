@@ -124,9 +124,7 @@ impl View {
                     "read the hook, run `backup.etcdrb` if a member responds, and add `--override {STOP_HOOK}`"
                 )),
             },
-            None => Verdict::Holds {
-                observed: "no pod has an unknown `preStop` hook".to_owned(),
-            },
+            None => Verdict::Holds { observed: "no pod has an unknown `preStop` hook".to_owned() },
         }
     }
 }

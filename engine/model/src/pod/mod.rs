@@ -45,9 +45,7 @@ pub fn secret_key(text: &str) -> Option<(&str, &str)> {
     let is_name = |word: &str| {
         !word.is_empty()
             && !word.starts_with('.')
-            && word
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+            && word.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
     };
     let (name, key) = text.strip_prefix("secret:")?.split_once('/')?;
     (is_name(name) && is_name(key)).then_some((name, key))
@@ -213,11 +211,7 @@ impl PodFacts {
     pub fn client_certificates(&self) -> Vec<CertificateFiles> {
         let settings = &self.etcd.settings;
         let is_demanded = settings.is_on("client-cert-auth") || settings.is_on("trusted-ca-file");
-        let all = self
-            .etcdctl_certificate
-            .iter()
-            .cloned()
-            .chain(client_certificates(settings));
+        let all = self.etcdctl_certificate.iter().cloned().chain(client_certificates(settings));
         all.filter(|_| is_demanded).collect()
     }
 }
@@ -242,8 +236,7 @@ impl fmt::Display for PodFacts {
 
 /// Whether the host is a pod that has this path on a PVC.
 pub(crate) fn is_on_pvc(view: &View, host: &HostName, path: &Path) -> bool {
-    view.pod(host)
-        .is_some_and(|pod| pod.claim_of(path).is_some())
+    view.pod(host).is_some_and(|pod| pod.claim_of(path).is_some())
 }
 
 /// Whether both hosts are pods that have this path on the same PVC.

@@ -64,20 +64,12 @@ impl<'a> PodOrder<'a> {
         let waits_for_ready = set.reason != OrderReason::OldController;
         let blocks = |host: &&HostName| {
             let is_held = view.pod(host).is_some_and(super::PodFacts::is_stopped);
-            let is_down = view
-                .cluster
-                .members
-                .get(host)
-                .is_some_and(MemberProbe::is_down);
+            let is_down = view.cluster.members.get(host).is_some_and(MemberProbe::is_down);
             is_held || (waits_for_ready && is_down)
         };
         Some(Self {
             set,
-            readiness: if waits_for_ready {
-                pod.readiness
-            } else {
-                Readiness::Unprobed
-            },
+            readiness: if waits_for_ready { pod.readiness } else { Readiness::Unprobed },
             blocking: set.hosts.iter().filter(blocks).collect(),
         })
     }
@@ -116,10 +108,8 @@ impl<'a> PodOrder<'a> {
         let mut earlier = self.set.hosts.iter().take_while(|other| *other != host);
         if let Some(down) = earlier.find(|other| self.blocking.contains(other)) {
             let mut hazard = self.hazard(host, &format!("{down} is down at that point"));
-            hazard.help = format!(
-                "use {REPAIR}, which starts the pods in order, or {}",
-                hazard.help
-            );
+            hazard.help =
+                format!("use {REPAIR}, which starts the pods in order, or {}", hazard.help);
             return Err(hazard);
         }
         self.blocking.remove(host);
@@ -164,37 +154,19 @@ mod tests {
     fn a_pod_needs_all_pods_before_it() {
         let set = OrderedSet {
             hosts: ["etcd-0", "etcd-1", "etcd-2"].map(HostName::new).into(),
-            reason: OrderReason::OrderedReady {
-                switch_command: String::new(),
-            },
+            reason: OrderReason::OrderedReady { switch_command: String::new() },
         };
         let cases: [(_, _, &[usize], &[usize], _); 6] = [
             ("a restore", Unprobed, &[0, 1, 2], &[2, 1, 0], true),
-            (
-                "the same with a probe",
-                Quorum,
-                &[0, 1, 2],
-                &[0, 1, 2],
-                false,
-            ),
+            ("the same with a probe", Quorum, &[0, 1, 2], &[0, 1, 2], false),
             ("a restart", Quorum, &[1], &[1], true),
-            (
-                "the first pod completes a quorum",
-                Quorum,
-                &[0, 1],
-                &[0, 1],
-                true,
-            ),
+            ("the first pod completes a quorum", Quorum, &[0, 1], &[0, 1], true),
             ("the first pod alone", Quorum, &[0, 1, 2], &[0], true),
             ("the last pod alone", Unprobed, &[0, 1, 2], &[2], false),
         ];
         for (situation, readiness, stopped, started, works) in cases {
             let blocking = stopped.iter().map(|n| &set.hosts[*n]).collect();
-            let mut order = PodOrder {
-                set: &set,
-                readiness,
-                blocking,
-            };
+            let mut order = PodOrder { set: &set, readiness, blocking };
             let started: Vec<_> = started.iter().map(|n| &set.hosts[*n]).collect();
             assert_eq!(order.start(&started).is_ok(), works, "{situation}");
         }

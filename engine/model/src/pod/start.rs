@@ -51,19 +51,12 @@ impl PodFacts {
             return self.started_s;
         }
         let exit = self.last_exit.as_ref()?;
-        if self.state == "CrashLoopBackOff" || self.state == exit.reason {
-            exit.at_s
-        } else {
-            None
-        }
+        if self.state == "CrashLoopBackOff" || self.state == exit.reason { exit.at_s } else { None }
     }
 
     /// The answer is the same while the container runs and while it waits for its next start.
     pub(super) fn is_in_crash_loop(&self, now: i64) -> bool {
-        let was_brief = self
-            .last_exit
-            .as_ref()
-            .is_some_and(|exit| exit.ran_s < STABLE_S);
+        let was_brief = self.last_exit.as_ref().is_some_and(|exit| exit.ran_s < STABLE_S);
         let is_stable = self.started_s.is_some_and(|since| now - since >= STABLE_S);
         self.exits() >= 2 && was_brief && !is_stable
     }
@@ -88,14 +81,8 @@ mod tests {
     #[test]
     fn a_container_that_was_never_seen_running_may_have_run() {
         let waiting = PodFacts::default();
-        let crashing = PodFacts {
-            restarts: 1,
-            ..PodFacts::default()
-        };
-        let running = PodFacts {
-            started_s: Some(0),
-            ..PodFacts::default()
-        };
+        let crashing = PodFacts { restarts: 1, ..PodFacts::default() };
+        let running = PodFacts { started_s: Some(0), ..PodFacts::default() };
         assert!(!waiting.has_run());
         assert!(crashing.has_run() && running.has_run());
     }
@@ -111,10 +98,7 @@ mod tests {
             assert!(pod(state).is_being_replaced(101) && !pod(state).is_being_replaced(160));
         }
         assert!(!pod("Unschedulable").is_being_replaced(101));
-        let held = PodFacts {
-            held_by: Some("a run".to_owned()),
-            ..pod("Terminating")
-        };
+        let held = PodFacts { held_by: Some("a run".to_owned()), ..pod("Terminating") };
         assert!(!held.is_being_replaced(101));
     }
 
@@ -125,31 +109,10 @@ mod tests {
             ("a first start", "Running", 30, 0, None, InProgress),
             ("a script without etcd", "Running", 130, 0, None, Failed),
             ("one failure", "Running", 5, 1, Some(2), InProgress),
-            (
-                "a crash after a day",
-                "Error",
-                1,
-                7,
-                Some(86_400),
-                InProgress,
-            ),
-            (
-                "between two starts",
-                "CrashLoopBackOff",
-                1,
-                1,
-                Some(2),
-                Failed,
-            ),
+            ("a crash after a day", "Error", 1, 7, Some(86_400), InProgress),
+            ("between two starts", "CrashLoopBackOff", 1, 1, Some(2), Failed),
             ("a moment later", "Running", 1, 2, Some(2), Failed),
-            (
-                "no image",
-                "ImagePullBackOff",
-                900,
-                3,
-                Some(2),
-                NotAttempted,
-            ),
+            ("no image", "ImagePullBackOff", 900, 3, Some(2), NotAttempted),
         ];
         for (situation, state, age_s, restarts, ran_s, expected) in cases {
             for (code, is_ready) in [(0, true), (1, false)] {
@@ -167,11 +130,7 @@ mod tests {
                     is_ready,
                     ..PodFacts::default()
                 };
-                assert_eq!(
-                    pod.start(&LogFacts::default(), age_s),
-                    expected,
-                    "{situation}"
-                );
+                assert_eq!(pod.start(&LogFacts::default(), age_s), expected, "{situation}");
             }
         }
     }

@@ -95,11 +95,7 @@ pub enum Event {
         transfer: Option<(u64, u64)>,
     },
     /// Work left something out, and the operator has to know. It didn't fail because of that.
-    Warning {
-        step: usize,
-        host: HostName,
-        text: String,
-    },
+    Warning { step: usize, host: HostName, text: String },
     /// What `restore-keys` has written in all attempts so far. Its undo takes back only these writes.
     KeysWritten {
         step: usize,
@@ -146,11 +142,7 @@ pub enum Event {
         took_ms: u64,
     },
     /// A host was left out.
-    HostSkipped {
-        step: usize,
-        host: HostName,
-        reason: String,
-    },
+    HostSkipped { step: usize, host: HostName, reason: String },
     /// A step has ended on all its hosts.
     StepEnded { step: usize, end: StepEnd },
     /// A resumed run has to repeat these steps: its trial restores, or its set-ups and cleanups if it
@@ -261,10 +253,7 @@ impl RunEnd {
     pub const fn exit_code(&self) -> u8 {
         match self {
             RunEnd::Done { .. } => 0,
-            RunEnd::Failed {
-                reason: StopReason::NewCa { .. },
-            }
-            | RunEnd::Refused { .. } => 3,
+            RunEnd::Failed { reason: StopReason::NewCa { .. } } | RunEnd::Refused { .. } => 3,
             RunEnd::Failed { .. } => 2,
             RunEnd::Unreachable { .. } => 4,
             RunEnd::RolledBack { .. } => 5,

@@ -23,10 +23,7 @@ pub struct Format {
 
 impl Format {
     /// A plan, also in a journal or a plan file.
-    pub const PLAN: Self = Self {
-        subject: "its plan's format",
-        newest: 9,
-    };
+    pub const PLAN: Self = Self { subject: "its plan's format", newest: 9 };
     /// The document around a saved plan.
     pub const SAVED_PLAN: Self = Self::of_file(3);
     /// A plan for several clusters, which contains a saved plan for each.
@@ -48,16 +45,10 @@ impl Format {
     /// The file of a CronJob on control plane nodes, and what that job adds to a manifest.
     pub const NODE_JOB: Self = Self::of_file(2);
     /// Locks, receipts and the other files that runs leave on a host.
-    pub const HOST_RECORDS: Self = Self {
-        subject: "their format",
-        newest: 2,
-    };
+    pub const HOST_RECORDS: Self = Self { subject: "their format", newest: 2 };
 
     /// The lock and the history in the Lease of a pod.
-    pub const POD_RECORDS: Self = Self {
-        subject: "their format",
-        newest: 2,
-    };
+    pub const POD_RECORDS: Self = Self { subject: "their format", newest: 2 };
 
     const fn of_file(newest: u32) -> Self {
         let subject = "its format";
@@ -128,12 +119,10 @@ pub fn read_whole<T: Serialize + DeserializeOwned>(text: &str) -> Result<T, Unre
 fn dropped_field<'a>(stored: &'a Json, understood: &Json) -> Option<&'a str> {
     match stored {
         Json::Object(fields) => {
-            fields
-                .iter()
-                .find_map(|(name, value)| match understood.get(name) {
-                    Some(understood) => dropped_field(value, understood),
-                    None => (!is_empty(value)).then_some(name.as_str()),
-                })
+            fields.iter().find_map(|(name, value)| match understood.get(name) {
+                Some(understood) => dropped_field(value, understood),
+                None => (!is_empty(value)).then_some(name.as_str()),
+            })
         }
         Json::Array(items) => {
             let mut pairs = items.iter().zip(understood.as_array()?);

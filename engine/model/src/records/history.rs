@@ -187,21 +187,15 @@ impl UnfinishedRun {
             .or(unlock);
         }
 
-        let way_out = if summary.can_roll_back {
-            suggest(ROLLBACK, "undoes that run")
-        } else {
-            unlock
-        };
+        let way_out =
+            if summary.can_roll_back { suggest(ROLLBACK, "undoes that run") } else { unlock };
         let is_running = self.is_running();
         if self.is_needless {
             let steps = NextSteps::task("the cluster has recovered, so don't continue that run");
             return if is_running {
                 steps.or(way_out)
             } else {
-                NextSteps {
-                    next: Some(way_out),
-                    ..steps
-                }
+                NextSteps { next: Some(way_out), ..steps }
             };
         }
         if is_running {

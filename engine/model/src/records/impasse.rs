@@ -122,21 +122,15 @@ impl Headway {
                     self.reach(Milestone::RollbackStarted);
                 }
             }
-            Event::WorkIntended {
-                step, host, undo, ..
-            } => {
+            Event::WorkIntended { step, host, undo, .. } => {
                 let work = work(step, host, undo);
                 if self.unknown.remove(&work).is_some() {
                     self.reach(Milestone::Repeated(work));
                 }
             }
-            Event::WorkEnded {
-                step,
-                host,
-                undo,
-                outcomes,
-                ..
-            } => self.end_work(work(step, host, undo), outcomes),
+            Event::WorkEnded { step, host, undo, outcomes, .. } => {
+                self.end_work(work(step, host, undo), outcomes)
+            }
             Event::RunStarted { .. }
             | Event::GuardChecked { .. }
             | Event::MembersInspected { .. }
@@ -180,22 +174,14 @@ impl Headway {
         if !self.is_stalled || end.is_declined() {
             return None;
         }
-        let failure = if self.is_rolling_back {
-            Impasse::FailedUndo
-        } else {
-            Impasse::Failure
-        };
+        let failure = if self.is_rolling_back { Impasse::FailedUndo } else { Impasse::Failure };
         match end {
             RunEnd::Unknown { .. } | RunEnd::Unreachable { .. } => {
-                let cause = self
-                    .unreachable(plan)
-                    .or_else(|| self.unknown_command(plan));
+                let cause = self.unreachable(plan).or_else(|| self.unknown_command(plan));
                 Some(cause.unwrap_or(failure))
             }
             RunEnd::Stuck { .. } => Some(Impasse::FailedUndo),
-            RunEnd::Failed {
-                reason: StopReason::NewCa { .. },
-            }
+            RunEnd::Failed { reason: StopReason::NewCa { .. } }
             | RunEnd::Done { .. }
             | RunEnd::RolledBack { .. }
             | RunEnd::Refused { .. }

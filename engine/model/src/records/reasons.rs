@@ -86,9 +86,7 @@ const NOT_REHEARSED: &str = "not rehearsed: ";
 impl SkipReason {
     fn from_stored(text: String) -> Self {
         match text.strip_prefix(NOT_REHEARSED) {
-            Some(would_do) => Self::NotRehearsed {
-                would_do: would_do.to_owned(),
-            },
+            Some(would_do) => Self::NotRehearsed { would_do: would_do.to_owned() },
             None => Self::NotNeeded(text),
         }
     }
@@ -165,30 +163,18 @@ mod tests {
     #[test]
     fn reasons_have_the_words_that_releases_store() {
         let operator = "root@ops1".to_owned();
-        assert_stored(
-            &StopReason::Requested { operator },
-            "requested by root@ops1",
-        );
+        assert_stored(&StopReason::Requested { operator }, "requested by root@ops1");
         let prompt = "Restore?".to_owned();
-        assert_stored(
-            &StopReason::Declined { prompt },
-            "the operator didn't confirm: Restore?",
-        );
+        assert_stored(&StopReason::Declined { prompt }, "the operator didn't confirm: Restore?");
         assert_stored(&StopReason::Failure("no leader".to_owned()), "no leader");
 
         let would_do = "stop etcd".to_owned();
-        assert_stored(
-            &SkipReason::NotRehearsed { would_do },
-            "not rehearsed: stop etcd",
-        );
+        assert_stored(&SkipReason::NotRehearsed { would_do }, "not rehearsed: stop etcd");
         assert_stored(&SkipReason::NotNeeded("no host".to_owned()), "no host");
 
         assert_stored(&ValueSource::Default, "default");
         assert_stored(&ValueSource::HostFact, "host fact");
         assert_stored(&ValueSource::Output, "output");
-        assert_stored(
-            &ValueSource::Place("command line".to_owned()),
-            "command line",
-        );
+        assert_stored(&ValueSource::Place("command line".to_owned()), "command line");
     }
 }

@@ -24,10 +24,7 @@ fn api_servers(apis: &[(&str, &[&str])]) -> View {
     });
     for (name, endpoints) in apis {
         let name = HostName::new(*name);
-        let facts = view
-            .hosts
-            .entry(name)
-            .or_insert_with(|| Ok(HostFacts::default()));
+        let facts = view.hosts.entry(name).or_insert_with(|| Ok(HostFacts::default()));
         facts.as_mut().unwrap().api_server = Some(EtcdServers {
             earlier_files: Vec::new(),
             files: Default::default(),
@@ -57,21 +54,11 @@ fn etcd_servers_match() {
     let [one, two, three] = urls.each_ref().map(String::as_str);
     let guard = guard_for(&["master"]);
     let view_with = |endpoints: &[&str]| api_servers(&[("master", endpoints)]);
-    expect(
-        &guard,
-        &view_with(&[three, one, two]),
-        "holds",
-        "1 of 1 API servers name the 3 voters",
-    );
+    expect(&guard, &view_with(&[three, one, two]), "holds", "1 of 1 API servers name the 3 voters");
     // The same endpoints, spelled differently.
     let respelled = ["HTTPS://198.18.0.11:2379/", "198.18.0.12:2379", three];
     expect(&guard, &view_with(&respelled), "holds", "1 of 1");
-    expect(
-        &guard,
-        &view_with(&[one, two]),
-        "violated",
-        "`master` does not name `etcd3`",
-    );
+    expect(&guard, &view_with(&[one, two]), "violated", "`master` does not name `etcd3`");
     expect(
         &guard,
         &view_with(&[one, two, three, "https://198.18.0.14:2379"]),
@@ -84,12 +71,7 @@ fn etcd_servers_match() {
         "violated",
         "does not name `etcd1`",
     );
-    expect(
-        &guard,
-        &view_with(&[]),
-        "violated",
-        "does not name `etcd1`, `etcd2`, `etcd3`",
-    );
+    expect(&guard, &view_with(&[]), "violated", "does not name `etcd1`, `etcd2`, `etcd3`");
 }
 
 /// A host name could be any member. So could an address, if a member has a host name in its URL.
@@ -109,27 +91,12 @@ fn unclear_endpoints_are_unknown() {
     change_member_lists(&mut by_name, |list| {
         list[2].client_urls = vec!["https://three.example:2379".into()]
     });
-    expect(
-        &guard,
-        &by_name,
-        "unknown",
-        "https://10.0.0.3:2379: can't tell which members",
-    );
+    expect(&guard, &by_name, "unknown", "https://10.0.0.3:2379: can't tell which members");
     // There may be a proxy.
-    expect(
-        &guard,
-        &view_with(&["https://127.0.0.1:2379"]),
-        "unknown",
-        "can't tell which members",
-    );
+    expect(&guard, &view_with(&["https://127.0.0.1:2379"]), "unknown", "can't tell which members");
 
     let mut unreadable = view_with(&[]);
-    let master = unreadable
-        .hosts
-        .get_mut(&HostName::new("master"))
-        .unwrap()
-        .as_mut()
-        .unwrap();
+    let master = unreadable.hosts.get_mut(&HostName::new("master")).unwrap().as_mut().unwrap();
     master.api_server = Some(EtcdServers {
         earlier_files: Vec::new(),
         files: Default::default(),
@@ -142,28 +109,15 @@ fn unclear_endpoints_are_unknown() {
         "unknown",
         "kube-apiserver.service of `master`: its flags come from variables",
     );
-    expect(
-        &guard,
-        &api_servers(&[]),
-        "unknown",
-        "`master` wasn't queried",
-    );
+    expect(&guard, &api_servers(&[]), "unknown", "`master` wasn't queried");
     let mut down = view_with(&[one, two, three]);
     all_down(&mut down);
-    expect(
-        &guard,
-        &down,
-        "unknown",
-        "no member reports the member list",
-    );
+    expect(&guard, &down, "unknown", "no member reports the member list");
     // Without API servers, nothing is queried.
     expect(&guard_for(&[]), &down, "holds", "no API servers");
     assert_eq!(needs(&guard_for(&[]), &down.specs), Default::default());
     let needed = needs(&guard, &down.specs);
-    assert_eq!(
-        needed.hosts[&HostName::new("master")].api_server.as_deref(),
-        Some(MANIFEST)
-    );
+    assert_eq!(needed.hosts[&HostName::new("master")].api_server.as_deref(), Some(MANIFEST));
     assert_eq!((needed.hosts.len(), needed.members.len()), (1, 3));
 }
 
@@ -171,10 +125,7 @@ fn unclear_endpoints_are_unknown() {
 fn a_stacked_api_server_may_name_only_its_own_member() {
     let (one, two, three) = (url(1), url(2), url(3));
     let guard = guard_for(&["etcd1", "etcd2"]);
-    let stacked = [
-        ("etcd1", &["https://127.0.0.1:2379"][..]),
-        ("etcd2", &[two.as_str()]),
-    ];
+    let stacked = [("etcd1", &["https://127.0.0.1:2379"][..]), ("etcd2", &[two.as_str()])];
     let view = api_servers(&stacked);
     expect(
         &guard,
@@ -186,12 +137,7 @@ fn a_stacked_api_server_may_name_only_its_own_member() {
         ("etcd1", &["https://[::1]:2379"][..]),
         ("etcd2", &["localhost:2379", one.as_str(), three.as_str()]),
     ];
-    expect(
-        &guard,
-        &api_servers(&ipv6),
-        "holds",
-        "1 of them only the voter",
-    );
+    expect(&guard, &api_servers(&ipv6), "holds", "1 of them only the voter");
 
     // Its member has left the cluster.
     let mut left = view;
@@ -206,12 +152,7 @@ fn a_stacked_api_server_may_name_only_its_own_member() {
     // A learner isn't a voter.
     let mut learner = api_servers(&stacked);
     change_member_lists(&mut learner, |list| list[0].is_learner = true);
-    expect(
-        &guard,
-        &learner,
-        "violated",
-        "names https://127.0.0.1:2379, which no voter uses",
-    );
+    expect(&guard, &learner, "violated", "names https://127.0.0.1:2379, which no voter uses");
     // Not its member's port.
     let other = [("etcd1", &["https://127.0.0.1:12379"][..])];
     expect(
@@ -241,10 +182,7 @@ fn shows_the_flag_to_set_on_each_host() {
     assert_eq!(
         lines,
         [
-            format!(
-                "host      in{}  flag to set",
-                " ".repeat(MANIFEST.len() - 2)
-            ),
+            format!("host      in{}  flag to set", " ".repeat(MANIFEST.len() - 2)),
             format!("etcd1     {MANIFEST}  --etcd-servers={one},{two},{three}"),
             format!("master-a  {MANIFEST}  --etcd-servers={three},{one},{two}"),
         ]

@@ -26,27 +26,14 @@ fn expire_all(view: &mut View) {
 
 #[test]
 fn certs_valid() {
-    let guard = |days: u64| Guard::CertsValid {
-        members: all(3),
-        within_s: days * 86_400,
-    };
-    expect(
-        &guard(30),
-        &healthy_cluster(3),
-        "holds",
-        "the first certificate expires on 1970-04-12",
-    );
+    let guard = |days: u64| Guard::CertsValid { members: all(3), within_s: days * 86_400 };
+    expect(&guard(30), &healthy_cluster(3), "holds", "the first certificate expires on 1970-04-12");
     let soon = "server certificates of `etcd1`, `etcd2`, `etcd3` expire on 1970-04-12";
     expect(&guard(91), &healthy_cluster(3), "violated", soon);
 
     // A certificate that isn't served to clients, and this machine's own.
     let peer = three(|v| set_expiry(v, 2, "peer", -1));
-    expect(
-        &guard(0),
-        &peer,
-        "violated",
-        "peer certificate of `etcd2` expired on 1970-01-11",
-    );
+    expect(&guard(0), &peer, "violated", "peer certificate of `etcd2` expired on 1970-01-11");
     let client = three(|v| v.client_not_after = Some(v.now - DAY));
     expect(
         &guard(0),
@@ -55,12 +42,7 @@ fn certs_valid() {
         "client certificate of the control node expired on 1970-01-11",
     );
     // CAs don't count: another runbook rotates them.
-    expect(
-        &guard(30),
-        &three(|v| set_expiry(v, 1, "ca", 3)),
-        "holds",
-        "first",
-    );
+    expect(&guard(30), &three(|v| set_expiry(v, 1, "ca", 3)), "holds", "first");
 
     // If a member doesn't answer, its files count. If its host doesn't answer, nothing is known.
     let down = three(|v| {
@@ -68,69 +50,29 @@ fn certs_valid() {
         set_expiry(v, 1, "server", 90);
     });
     expect(&guard(30), &down, "holds", "first");
-    expect(
-        &guard(30),
-        &three(|v| stop(v, 1)),
-        "violated",
-        "`etcd1` is down",
-    );
-    expect(
-        &guard(30),
-        &three(|v| cut_off(v, 1)),
-        "unknown",
-        "no route to host",
-    );
+    expect(&guard(30), &three(|v| stop(v, 1)), "violated", "`etcd1` is down");
+    expect(&guard(30), &three(|v| cut_off(v, 1)), "unknown", "no route to host");
 }
 
 #[test]
 fn certs_renewable() {
     let guard = Guard::CertsRenewable { members: all(3) };
-    expect(
-        &guard,
-        &healthy_cluster(3),
-        "holds",
-        "3 of 3 members healthy",
-    );
-    expect(
-        &guard,
-        &three(|v| stop(v, 3)),
-        "violated",
-        "`etcd3` is down",
-    );
-    expect(
-        &guard,
-        &three(expire_all),
-        "holds",
-        "`etcd1`, `etcd2`, `etcd3` expired on 1970-01-05",
-    );
+    expect(&guard, &healthy_cluster(3), "holds", "3 of 3 members healthy");
+    expect(&guard, &three(|v| stop(v, 3)), "violated", "`etcd3` is down");
+    expect(&guard, &three(expire_all), "holds", "`etcd1`, `etcd2`, `etcd3` expired on 1970-01-05");
     let all_down = three(|v| {
         (1..=3).for_each(|n| stop(v, n));
         set_expiry(v, 2, "peer", -1);
     });
-    expect(
-        &guard,
-        &all_down,
-        "holds",
-        "peer certificate of `etcd2` expired",
-    );
+    expect(&guard, &all_down, "holds", "peer certificate of `etcd2` expired");
     // The members that answer show another problem.
     let foreign = three(|v| {
         set_expiry(v, 3, "server", -7);
         silence(v, 3, SilentCause::Tls);
         v.specs.remove(&crate::support::host(3));
     });
-    expect(
-        &guard,
-        &foreign,
-        "violated",
-        "is on none of the given hosts",
-    );
-    expect(
-        &guard,
-        &three(|v| (1..=3).for_each(|n| cut_off(v, n))),
-        "unknown",
-        "no member reports",
-    );
+    expect(&guard, &foreign, "violated", "is on none of the given hosts");
+    expect(&guard, &three(|v| (1..=3).for_each(|n| cut_off(v, n))), "unknown", "no member reports");
 }
 
 #[test]
@@ -148,30 +90,10 @@ fn certificates_served() {
     };
     expect(&guard, &with(Some("0a"), Some("0a")), "holds", "3 of 3");
     let other = with(Some("0a"), Some("0b"));
-    expect(
-        &guard,
-        &other,
-        "violated",
-        "serves the certificate 0a, not 0b",
-    );
-    expect(
-        &guard,
-        &with(Some("0a"), None),
-        "unknown",
-        "no certificate of",
-    );
-    expect(
-        &guard,
-        &with(None, Some("0a")),
-        "unknown",
-        "serves is unknown",
-    );
-    expect(
-        &guard,
-        &three(|v| cut_off(v, 1)),
-        "unknown",
-        "couldn't be queried",
-    );
+    expect(&guard, &other, "violated", "serves the certificate 0a, not 0b");
+    expect(&guard, &with(Some("0a"), None), "unknown", "no certificate of");
+    expect(&guard, &with(None, Some("0a")), "unknown", "serves is unknown");
+    expect(&guard, &three(|v| cut_off(v, 1)), "unknown", "couldn't be queried");
 }
 
 #[test]

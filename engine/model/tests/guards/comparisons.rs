@@ -56,9 +56,7 @@ struct Described {
 impl Described {
     fn new(text: &'static str) -> Self {
         let keys = text.split(' ').next().unwrap();
-        let (applied, logged) = keys
-            .split_once('/')
-            .map_or((keys, None), |(a, l)| (a, Some(l)));
+        let (applied, logged) = keys.split_once('/').map_or((keys, None), |(a, l)| (a, Some(l)));
         let mut history = database(applied);
         // A capital letter is another value of the same key.
         for write in history.last_writes.iter_mut().flatten() {
@@ -111,9 +109,7 @@ impl Described {
     fn copy<'a>(&'a self, other: &Self, compared: &'a ComparedCopies) -> DataCopy<'a> {
         let mut database = self.database.clone();
         let wanted = database.search_for(other.database.writes()).writes;
-        let found = wanted
-            .into_iter()
-            .filter_map(|w| Some((w.clone(), self.presence(&w)?)));
+        let found = wanted.into_iter().filter_map(|w| Some((w.clone(), self.presence(&w)?)));
         database.found.writes = found.collect();
         let (log, applied) = (self.log.as_ref(), database.applied_index);
         DataCopy {
@@ -132,10 +128,7 @@ impl Described {
 }
 
 fn compare_described(kept: &Described, other: &Described, keys: Option<KeyEvidence>) -> Comparison {
-    let ids = (
-        CopyId::File(kept.text.into()),
-        CopyId::File(other.text.into()),
-    );
+    let ids = (CopyId::File(kept.text.into()), CopyId::File(other.text.into()));
     let compared = keys.map(|keys| (ids, Ok(keys))).into_iter().collect();
     compare(&kept.copy(other, &compared), &other.copy(kept, &compared))
 }
@@ -170,10 +163,7 @@ fn a_wrong_value_counts_whichever_copy_has_shown_it() {
 
 #[test]
 fn all_keys_decide_what_the_last_writes_leave_open() {
-    let [contains, unproven] = [
-        "Contains",
-        "Unproven(\"they have no unchanged key in common\")",
-    ];
+    let [contains, unproven] = ["Contains", "Unproven(\"they have no unchanged key in common\")"];
     let [one, three] =
         ["1 key", "3 keys"].map(|keys| format!("OtherHistory(\"{keys} differed at revision 3\")"));
     for (kept, counts, expected) in [
@@ -185,12 +175,7 @@ fn all_keys_decide_what_the_last_writes_leave_open() {
         ("abcd compacted working", [4, 1, 2, 1], &three),
     ] {
         let mut keys = KeyEvidence::default();
-        [
-            keys.keys,
-            keys.shared,
-            keys.other_values,
-            keys.contradictions,
-        ] = counts;
+        [keys.keys, keys.shared, keys.other_values, keys.contradictions] = counts;
         let found = compare_described(&Described::new(kept), &Described::new("ab"), Some(keys));
         assert_eq!(format!("{found:?}"), expected, "{kept} {counts:?}");
     }
@@ -203,10 +188,7 @@ fn ids_only_show_that_copies_are_unrelated() {
         source: Source::Member(&hosts[at]),
         cluster_id,
         member_id: ids.first().copied(),
-        database: StoredDatabase {
-            member_ids: ids.to_vec(),
-            ..StoredDatabase::default()
-        },
+        database: StoredDatabase { member_ids: ids.to_vec(), ..StoredDatabase::default() },
         ..DataCopy::default()
     };
     for (own, other, is_related) in [
@@ -243,10 +225,7 @@ fn a_backup_supersedes_those_before_its_restore() {
         (backup(1, 2, true), false),
     ] {
         let [own, other] = [&later, &earlier].map(DataCopy::of_backup);
-        assert_eq!(
-            [own.supersedes(&other), own.replaces(&other)],
-            [supersedes; 2]
-        );
+        assert_eq!([own.supersedes(&other), own.replaces(&other)], [supersedes; 2]);
     }
 }
 
@@ -255,9 +234,6 @@ fn a_copy_with_only_users_has_data() {
     let mut copy = DataCopy::default();
     assert!(copy.is_blank());
     let roles = [(KeyName(vec![b'r']), None)].into();
-    copy.database.users = Some(StoredUsers {
-        roles,
-        ..StoredUsers::default()
-    });
+    copy.database.users = Some(StoredUsers { roles, ..StoredUsers::default() });
     assert!(!copy.is_blank());
 }

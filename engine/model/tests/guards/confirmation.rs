@@ -9,9 +9,7 @@ use crate::support::*;
 /// The first host was given.
 fn confirmed(view: &View) -> Result<Vec<HostName>, Denial> {
     let result = confirm(view, &spec(1), &[host(2), host(3)]);
-    result
-        .map(|found| found.hosts)
-        .map_err(|other| other.denial)
+    result.map(|found| found.hosts).map_err(|other| other.denial)
 }
 
 #[test]

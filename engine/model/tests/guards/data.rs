@@ -13,48 +13,19 @@ fn snapshot_verified() {
         sha256: sha256.map(Into::into),
     };
     expect(&guard(None), &healthy_cluster(3), "holds", "revision 9");
-    expect(
-        &guard(Some(&"AB".repeat(32))),
-        &healthy_cluster(3),
-        "holds",
-        "revision 9",
-    );
-    expect(
-        &guard(Some("00")),
-        &healthy_cluster(3),
-        "violated",
-        "expected 00",
-    );
-    let bad = three(|v| {
-        v.snapshots
-            .get_mut("s.db")
-            .unwrap()
-            .refused
-            .push("page 3 is cut".into())
-    });
+    expect(&guard(Some(&"AB".repeat(32))), &healthy_cluster(3), "holds", "revision 9");
+    expect(&guard(Some("00")), &healthy_cluster(3), "violated", "expected 00");
+    let bad = three(|v| v.snapshots.get_mut("s.db").unwrap().refused.push("page 3 is cut".into()));
     expect(&guard(None), &bad, "violated", "page 3 is cut");
-    expect(
-        &guard(None),
-        &three(|v| v.snapshots.clear()),
-        "unknown",
-        "was not read",
-    );
+    expect(&guard(None), &three(|v| v.snapshots.clear()), "unknown", "was not read");
 }
 
 #[test]
 fn snapshot_fits() {
-    let guard = Guard::SnapshotFits {
-        members: all(3),
-        path: "s.db".into(),
-    };
+    let guard = Guard::SnapshotFits { members: all(3), path: "s.db".into() };
     expect(&guard, &healthy_cluster(3), "holds", "3 of 3");
     let newer = three(|v| v.snapshots.get_mut("s.db").unwrap().needs_version = Some("3.6".into()));
-    expect(
-        &guard,
-        &newer,
-        "violated",
-        "written by etcd 3.6 or later, `etcd1` has 3.5.16",
-    );
+    expect(&guard, &newer, "violated", "written by etcd 3.6 or later, `etcd1` has 3.5.16");
     expect(
         &guard,
         &three(|v| facts(v, 2).tools.retain(|t| !t.can_restore)),
@@ -80,12 +51,7 @@ fn snapshot_fits() {
 #[test]
 fn same_hash() {
     let guard = Guard::SameHash { members: all(3) };
-    expect(
-        &guard,
-        &healthy_cluster(3),
-        "holds",
-        "00000007 at revision 10",
-    );
+    expect(&guard, &healthy_cluster(3), "holds", "00000007 at revision 10");
     expect(
         &guard,
         &three(|v| status(v, 2).hash.as_mut().unwrap().hash = 8),
@@ -98,30 +64,15 @@ fn same_hash() {
         "unknown",
         "different revisions",
     );
-    expect(
-        &guard,
-        &three(|v| status(v, 2).hash = None),
-        "unknown",
-        "returned no hash",
-    );
-    expect(
-        &guard,
-        &three(|v| stop(v, 2)),
-        "violated",
-        "`etcd2` is down",
-    );
+    expect(&guard, &three(|v| status(v, 2).hash = None), "unknown", "returned no hash");
+    expect(&guard, &three(|v| stop(v, 2)), "violated", "`etcd2` is down");
 }
 
 #[test]
 fn all_stopped() {
     let guard = Guard::AllStopped { members: all(3) };
     expect(&guard, &three(all_down), "holds", "3 of 3 stopped");
-    expect(
-        &guard,
-        &healthy_cluster(3),
-        "violated",
-        "`etcd` still runs on `etcd1`",
-    );
+    expect(&guard, &healthy_cluster(3), "violated", "`etcd` still runs on `etcd1`");
     let stray = three(|v| {
         all_down(v);
         facts(v, 2).etcd_processes.push(EtcdProcess {
@@ -148,28 +99,12 @@ fn all_stopped() {
             ..EtcdProcess::default()
         });
     });
-    expect(
-        &guard,
-        &hidden,
-        "unknown",
-        "doesn't show its data directory",
-    );
+    expect(&guard, &hidden, "unknown", "doesn't show its data directory");
     let listening = three(|v| {
         all_down(v);
-        facts(v, 3).ports.insert(
-            2380,
-            Some(Listener {
-                command: "other".into(),
-                pid: 3,
-            }),
-        );
+        facts(v, 3).ports.insert(2380, Some(Listener { command: "other".into(), pid: 3 }));
     });
-    expect(
-        &guard,
-        &listening,
-        "violated",
-        "`other` still listens on port 2380",
-    );
+    expect(&guard, &listening, "violated", "`other` still listens on port 2380");
     expect(&guard, &three(|v| cut_off(v, 1)), "violated", "etcd2");
     let gone = three(|v| {
         all_down(v);
@@ -188,23 +123,13 @@ fn data_that_may_be_in_a_volume_is_not_called_lost() {
         help: String::new(),
         explains_silence: true,
     });
-    expect(
-        &guard,
-        &view,
-        "violated",
-        "wasn't found: it may be in a volume",
-    );
+    expect(&guard, &view, "violated", "wasn't found: it may be in a volume");
 }
 
 #[test]
 fn data_dir_empty() {
     let guard = Guard::DataDirEmpty { members: all(3) };
-    expect(
-        &guard,
-        &three(|v| (1..=3).for_each(|n| wipe(v, n))),
-        "holds",
-        "3 of 3",
-    );
+    expect(&guard, &three(|v| (1..=3).for_each(|n| wipe(v, n))), "holds", "3 of 3");
     let left = three(|v| {
         all_down(v);
         (1..=2).for_each(|n| wipe(v, n));
@@ -234,10 +159,7 @@ fn data_dir_empty() {
 
 #[test]
 fn restored_from() {
-    let guard = Guard::RestoredFrom {
-        members: all(3),
-        path: "s.db".into(),
-    };
+    let guard = Guard::RestoredFrom { members: all(3), path: "s.db".into() };
     expect(&guard, &healthy_cluster(3), "holds", "by run r1");
     expect(
         &guard,
@@ -253,34 +175,16 @@ fn restored_from() {
     );
     let emptied = three(|v| (1..=3).for_each(|n| status(v, n).revision = 1));
     expect(&guard, &emptied, "violated", "was restored at revision 9");
-    expect(
-        &guard,
-        &three(|v| stop(v, 2)),
-        "violated",
-        "doesn't respond",
-    );
-    expect(
-        &guard,
-        &three(|v| wipe(v, 2)),
-        "violated",
-        "not restored by runbook",
-    );
+    expect(&guard, &three(|v| stop(v, 2)), "violated", "doesn't respond");
+    expect(&guard, &three(|v| wipe(v, 2)), "violated", "not restored by runbook");
     expect(&guard, &three(|v| cut_off(v, 2)), "unknown", "unreachable");
-    expect(
-        &guard,
-        &three(|v| v.snapshots.clear()),
-        "unknown",
-        "was not read",
-    );
+    expect(&guard, &three(|v| v.snapshots.clear()), "unknown", "was not read");
 }
 
 /// Members that joined the restored cluster have its data.
 #[test]
 fn restored_from_and_joined_since() {
-    let guard = Guard::RestoredFrom {
-        members: all(3),
-        path: "s.db".into(),
-    };
+    let guard = Guard::RestoredFrom { members: all(3), path: "s.db".into() };
     let joined = |n| {
         three(|v| (2..=n).for_each(|n| facts(v, n).data_dirs.get_mut(DATA).unwrap().origin = None))
     };
@@ -306,10 +210,7 @@ fn restored_from_and_joined_since() {
 
 #[test]
 fn furthest_ahead() {
-    let guard = |n| Guard::FurthestAhead {
-        members: all(3),
-        chosen: vec![host(n)],
-    };
+    let guard = |n| Guard::FurthestAhead { members: all(3), chosen: vec![host(n)] };
     let behind = three(|v| {
         status(v, 1).revision = 90;
         status(v, 2).revision = 100;
@@ -332,38 +233,15 @@ fn furthest_ahead() {
     stop(&mut alone, 2);
     expect(&guard(3), &alone, "holds", "`etcd3` is at revision 99");
     expect(&guard(2), &alone, "violated", "`etcd2` is down");
-    expect(
-        &guard(2),
-        &three(|v| cut_off(v, 2)),
-        "unknown",
-        "`etcd2` is unreachable",
-    );
+    expect(&guard(2), &three(|v| cut_off(v, 2)), "unknown", "`etcd2` is unreachable");
 }
 
 #[test]
 fn revision_at_least() {
-    let guard = |revision| Guard::RevisionAtLeast {
-        members: all(3),
-        revision,
-    };
-    expect(
-        &guard(10),
-        &healthy_cluster(3),
-        "holds",
-        "revision 10 or later",
-    );
-    expect(
-        &guard(11),
-        &healthy_cluster(3),
-        "violated",
-        "at revision 10, below 11",
-    );
-    expect(
-        &guard(1),
-        &three(|v| cut_off(v, 1)),
-        "unknown",
-        "couldn't be queried",
-    );
+    let guard = |revision| Guard::RevisionAtLeast { members: all(3), revision };
+    expect(&guard(10), &healthy_cluster(3), "holds", "revision 10 or later");
+    expect(&guard(11), &healthy_cluster(3), "violated", "at revision 10, below 11");
+    expect(&guard(1), &three(|v| cut_off(v, 1)), "unknown", "couldn't be queried");
 }
 
 #[test]
@@ -386,11 +264,7 @@ fn room_to_defragment() {
     let disks = |view: &mut View, available: u64| {
         for n in 1..=3 {
             let path = view.specs[&host(n)].data_dir.clone();
-            let free = DiskFacts {
-                available,
-                total: 1 << 40,
-                mount: "/data".to_owned(),
-            };
+            let free = DiskFacts { available, total: 1 << 40, mount: "/data".to_owned() };
             facts(view, n).disks.insert(path, free);
             status(view, n).db_size_in_use = 100 << 20;
         }
@@ -408,15 +282,10 @@ fn room_to_defragment() {
 
 #[test]
 fn snapshot_hashed() {
-    let guard = Guard::SnapshotHashed {
-        path: "backup.db".to_owned(),
-    };
+    let guard = Guard::SnapshotHashed { path: "backup.db".to_owned() };
     let with = |has_hash: bool| {
         three(|view| {
-            let found = SnapshotFacts {
-                has_hash,
-                ..snapshot()
-            };
+            let found = SnapshotFacts { has_hash, ..snapshot() };
             view.snapshots.insert("backup.db".to_owned(), found);
         })
     };

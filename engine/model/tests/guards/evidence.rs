@@ -14,14 +14,7 @@ const OLD_CLUSTER: u64 = 0x01d;
 
 fn put_disk(view: &mut View, n: usize, database: StoredDatabase, log: Option<StoredLog>) {
     let database = Some(Ok(database));
-    view.stored.insert(
-        host(n),
-        Ok(StoredData {
-            database,
-            log,
-            ..StoredData::default()
-        }),
-    );
+    view.stored.insert(host(n), Ok(StoredData { database, log, ..StoredData::default() }));
 }
 
 /// Only the last write is left to look at.
@@ -34,10 +27,7 @@ fn compacted(keys: &str) -> StoredDatabase {
 
 fn first_against_second(view: &View) -> &'static str {
     let hosts = all(2);
-    kind(&compare(
-        &view.usable_data(&hosts[0]).unwrap(),
-        &view.held_data(&hosts[1]).unwrap(),
-    ))
+    kind(&compare(&view.usable_data(&hosts[0]).unwrap(), &view.held_data(&hosts[1]).unwrap()))
 }
 
 #[test]
@@ -78,19 +68,14 @@ fn logs_decide_without_fetching_a_database() {
 #[test]
 fn a_healthy_cluster_has_nothing_to_fetch() {
     let mut view = three(|view| status(view, 1).revision += 5);
-    view.backups.push(KnownBackup {
-        revision: 2,
-        ..KnownBackup::default()
-    });
+    view.backups.push(KnownBackup { revision: 2, ..KnownBackup::default() });
     assert!(unproven_pairs(&view, u64::MAX).is_empty());
 }
 
 #[test]
 fn only_a_working_cluster_replaces_a_member_without_proof() {
-    for (mut view, needs_consent) in [
-        (three(|view| stop(view, 3)), false),
-        (three(all_down), true),
-    ] {
+    for (mut view, needs_consent) in [(three(|view| stop(view, 3)), false), (three(all_down), true)]
+    {
         put_disk(&mut view, 1, compacted("abcdef"), None);
         put_disk(&mut view, 3, database("ab"), None);
         let (hosts, kept) = (vec![host(3)], Kept::Others);
@@ -106,11 +91,7 @@ fn deletions_count_after_their_compaction() {
     put_disk(
         &mut view,
         2,
-        StoredDatabase {
-            revision: 5,
-            compact_revision: 5,
-            ..database("ab")
-        },
+        StoredDatabase { revision: 5, compact_revision: 5, ..database("ab") },
         None,
     );
     assert_eq!(first_against_second(&view), "lacks");
@@ -122,10 +103,7 @@ fn users_have_their_own_revision() {
         users: Some(StoredUsers {
             is_enabled,
             revision: Some(revision),
-            users: names
-                .bytes()
-                .map(|name| (KeyName(vec![name]), Some(0)))
-                .collect(),
+            users: names.bytes().map(|name| (KeyName(vec![name]), Some(0))).collect(),
             ..StoredUsers::default()
         }),
         ..database("ab")
@@ -144,20 +122,12 @@ fn users_have_their_own_revision() {
 }
 
 fn put_old_disk(view: &mut View, n: usize, keys: &str) {
-    let log = StoredLog {
-        cluster_id: OLD_CLUSTER,
-        ..log(keys, 2, keys.len() as u64)
-    };
+    let log = StoredLog { cluster_id: OLD_CLUSTER, ..log(keys, 2, keys.len() as u64) };
     put_disk(view, n, database(keys), Some(log));
 }
 
 fn backup(id: &str, revision: i64) -> KnownBackup {
-    KnownBackup {
-        id: id.to_owned(),
-        cluster_id: OLD_CLUSTER,
-        revision,
-        ..KnownBackup::default()
-    }
+    KnownBackup { id: id.to_owned(), cluster_id: OLD_CLUSTER, revision, ..KnownBackup::default() }
 }
 
 /// After a restore whose plan saw one backup, and `abc` on the first host.
@@ -210,28 +180,20 @@ fn a_restore_gives_up_only_the_backups_that_it_named() {
     let backups = [("2", 3), ("1", 2), ("3", 4), ("1", 4), ("3", 9)];
     view.backups = backups.map(|(id, revision)| backup(id, revision)).into();
     let cluster = view.held_data(&first).unwrap();
-    let found: Vec<_> = view
-        .backup_copies()
-        .map(|copy| cluster.supersedes(&copy))
-        .collect();
+    let found: Vec<_> = view.backup_copies().map(|copy| cluster.supersedes(&copy)).collect();
     assert_eq!(found, [true, true, true, false, false]);
 }
 
 #[test]
 fn a_restore_records_how_far_each_copy_was() {
     let mut view = three(|view| stop(view, 3));
-    let old_log = StoredLog {
-        cluster_id: OLD_CLUSTER,
-        ..log("abc", 2, 3)
-    };
+    let old_log = StoredLog { cluster_id: OLD_CLUSTER, ..log("abc", 2, 3) };
     put_disk(&mut view, 3, database("ab"), Some(old_log));
     cut_off(&mut view, 2);
     let (hosts, kept) = (vec![host(1), host(3)], Kept::Snapshot { path: None });
     let record = GivenUp::from_stake(&Stake { hosts, kept }, &view);
     let members = record.members.iter();
-    let members: Vec<_> = members
-        .map(|m| (&*m.cluster_id, m.revision, m.entry))
-        .collect();
+    let members: Vec<_> = members.map(|m| (&*m.cluster_id, m.revision, m.entry)).collect();
     // A member that works takes writes until it is stopped.
     assert_eq!(members, [("c1", None, None), ("1d", Some(4), Some([2, 3]))]);
     assert_eq!(record.absent, [host(2)]);
@@ -240,22 +202,12 @@ fn a_restore_records_how_far_each_copy_was() {
 #[test]
 fn a_restore_without_a_record_gives_up_the_backups_before_it() {
     let (mut view, first) = (healthy_cluster(3), host(1));
-    facts(&mut view, 1)
-        .data_dirs
-        .get_mut(DATA)
-        .unwrap()
-        .restored_s = Some(100);
+    facts(&mut view, 1).data_dirs.get_mut(DATA).unwrap().restored_s = Some(100);
     // The clocks may differ by two seconds.
     for (taken_s, is_given_up) in [(102, true), (103, false)] {
-        view.backups = vec![KnownBackup {
-            taken_s: Some(taken_s),
-            ..backup("1", 2)
-        }];
+        view.backups = vec![KnownBackup { taken_s: Some(taken_s), ..backup("1", 2) }];
         let old = view.backup_copies().next().unwrap();
-        assert_eq!(
-            view.held_data(&first).unwrap().supersedes(&old),
-            is_given_up
-        );
+        assert_eq!(view.held_data(&first).unwrap().supersedes(&old), is_given_up);
     }
 }
 
@@ -263,16 +215,9 @@ fn a_restore_without_a_record_gives_up_the_backups_before_it() {
 fn a_restore_does_not_give_up_what_an_absent_host_wrote_afterwards() {
     for (started_s, is_given_up) in [(101, true), (102, false)] {
         let (mut view, hosts) = (restored(2), all(3));
-        facts(&mut view, 1)
-            .data_dirs
-            .get_mut(DATA)
-            .unwrap()
-            .restored_s = Some(100);
+        facts(&mut view, 1).data_dirs.get_mut(DATA).unwrap().restored_s = Some(100);
         let mut old_log = log("a", 2, 1);
-        let write = LoggedWrite {
-            request: (started_s * 1000) << 8,
-            ..old_log.writes[0]
-        };
+        let write = LoggedWrite { request: (started_s * 1000) << 8, ..old_log.writes[0] };
         (old_log.cluster_id, old_log.writes) = (OLD_CLUSTER, [write].into());
         put_disk(&mut view, 3, database("a"), Some(old_log));
         let [cluster, old] = [0, 2].map(|at| view.held_data(&hosts[at]).unwrap());
@@ -283,25 +228,15 @@ fn a_restore_does_not_give_up_what_an_absent_host_wrote_afterwards() {
 #[test]
 fn either_a_named_log_or_a_named_backup_shows_that_an_absent_majority_stopped() {
     // The plan saw a log with `abc`, and a backup at revision 3.
-    for (keys, has_log, expected) in [
-        ("abc", true, true),
-        ("ab", false, true),
-        ("abc", false, false),
-    ] {
+    for (keys, has_log, expected) in
+        [("abc", true, true), ("ab", false, true), ("abc", false, false)]
+    {
         let (mut view, hosts) = (restored(1), all(3));
-        let old_log = StoredLog {
-            cluster_id: OLD_CLUSTER,
-            ..log(if has_log { keys } else { "" }, 2, 0)
-        };
+        let old_log =
+            StoredLog { cluster_id: OLD_CLUSTER, ..log(if has_log { keys } else { "" }, 2, 0) };
         // Another write at the same position, so that it isn't the copy that the plan named.
-        let writes = old_log.writes.iter().map(|write| LoggedWrite {
-            request: 1,
-            ..*write
-        });
-        let old_log = StoredLog {
-            writes: writes.collect(),
-            ..old_log
-        };
+        let writes = old_log.writes.iter().map(|write| LoggedWrite { request: 1, ..*write });
+        let old_log = StoredLog { writes: writes.collect(), ..old_log };
         put_disk(&mut view, 3, database(&keys.to_uppercase()), Some(old_log));
         let [cluster, old] = [0, 2].map(|at| view.held_data(&hosts[at]).unwrap());
         assert_eq!(cluster.supersedes(&old), expected, "{keys} {has_log}");

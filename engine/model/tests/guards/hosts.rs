@@ -18,39 +18,15 @@ fn reachable() {
         "violated",
         "`etcd2` is unreachable: no route to host",
     );
-    expect(
-        &guard,
-        &three(|v| drop(v.hosts.remove(&host(3)))),
-        "unknown",
-        "`etcd3` wasn't queried",
-    );
+    expect(&guard, &three(|v| drop(v.hosts.remove(&host(3)))), "unknown", "`etcd3` wasn't queried");
 }
 
 #[test]
 fn disk_free() {
-    let guard = |bytes| Guard::DiskFree {
-        hosts: all(3),
-        bytes,
-        path: None,
-    };
-    expect(
-        &guard(1 << 29),
-        &healthy_cluster(3),
-        "holds",
-        "at least 1.0 GiB free",
-    );
-    expect(
-        &guard(1 << 31),
-        &healthy_cluster(3),
-        "violated",
-        "2.0 GiB needed",
-    );
-    expect(
-        &guard(1),
-        &three(|v| facts(v, 1).disks.clear()),
-        "unknown",
-        "etcd1",
-    );
+    let guard = |bytes| Guard::DiskFree { hosts: all(3), bytes, path: None };
+    expect(&guard(1 << 29), &healthy_cluster(3), "holds", "at least 1.0 GiB free");
+    expect(&guard(1 << 31), &healthy_cluster(3), "violated", "2.0 GiB needed");
+    expect(&guard(1), &three(|v| facts(v, 1).disks.clear()), "unknown", "etcd1");
 }
 
 #[test]
@@ -59,26 +35,10 @@ fn ports_free() {
     expect(&guard, &three(all_down), "holds", "3 of 3");
     expect(&guard, &healthy_cluster(3), "holds", "3 of 3");
     let taken = three(|v| {
-        drop(facts(v, 1).ports.insert(
-            2379,
-            Some(Listener {
-                command: "nc".into(),
-                pid: 5,
-            }),
-        ))
+        drop(facts(v, 1).ports.insert(2379, Some(Listener { command: "nc".into(), pid: 5 })))
     });
-    expect(
-        &guard,
-        &taken,
-        "violated",
-        "port 2379 of `etcd1` is taken by `nc` (pid 5)",
-    );
-    expect(
-        &guard,
-        &three(|v| facts(v, 1).ports.clear()),
-        "unknown",
-        "wasn't checked",
-    );
+    expect(&guard, &taken, "violated", "port 2379 of `etcd1` is taken by `nc` (pid 5)");
+    expect(&guard, &three(|v| facts(v, 1).ports.clear()), "unknown", "wasn't checked");
 }
 
 #[test]
@@ -101,10 +61,8 @@ fn clocks_agree() {
 
 #[test]
 fn tools_present() {
-    let guard = Guard::ToolsPresent {
-        members: all(3),
-        tools: vec!["etcd".into(), "etcdctl".into()],
-    };
+    let guard =
+        Guard::ToolsPresent { members: all(3), tools: vec!["etcd".into(), "etcdctl".into()] };
     expect(&guard, &healthy_cluster(3), "holds", "3 of 3");
     expect(
         &guard,
@@ -140,10 +98,8 @@ fn latency_fits() {
     ] {
         let view = three(|view| {
             for (from, to) in (1..=3).flat_map(|from| (1..=3).map(move |to| (from, to))) {
-                let route = facts(view, from)
-                    .routes
-                    .entry(format!("198.18.0.1{to}:2380"))
-                    .or_default();
+                let route =
+                    facts(view, from).routes.entry(format!("198.18.0.1{to}:2380")).or_default();
                 route.round_trip_ms = if (from, to) == (1, 3) { ms } else { Some(1) };
             }
         });
@@ -181,25 +137,10 @@ fn peers_reachable() {
         "allow this traffic in firewalls and routes: TCP to 198.18.0.13:2380 on `etcd3` from `etcd1`"
     );
     let why = "No route to host".to_owned();
-    expect(
-        &guard,
-        &with(Some(Connect::Failed { why })),
-        "violated",
-        "13:2380: No route to host",
-    );
-    expect(
-        &guard,
-        &with(Some(Connect::Rejected)),
-        "violated",
-        "a firewall rejects",
-    );
+    expect(&guard, &with(Some(Connect::Failed { why })), "violated", "13:2380: No route to host");
+    expect(&guard, &with(Some(Connect::Rejected)), "violated", "a firewall rejects");
     let why = "it has no `bash`".to_owned();
-    expect(
-        &guard,
-        &with(Some(Connect::NotTried { why })),
-        "unknown",
-        "it has no `bash`",
-    );
+    expect(&guard, &with(Some(Connect::NotTried { why })), "unknown", "it has no `bash`");
     expect(&guard, &with(None), "unknown", "not tried");
     let mut lost = accepted;
     cut_off(&mut lost, 2);
@@ -212,19 +153,13 @@ fn peers_reachable() {
 fn needs_one_connection_to_each_peer() {
     let guard = Guard::PeersReachable { members: all(3) };
     let needed = needs(&guard, &three(|_| ()).specs);
-    let endpoints: Vec<_> = needed.hosts[&host(2)]
-        .endpoints
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let endpoints: Vec<_> =
+        needed.hosts[&host(2)].endpoints.iter().map(ToString::to_string).collect();
     assert_eq!(endpoints, ["198.18.0.11:2380", "198.18.0.13:2380"]);
     assert!(needed.members.is_empty() && needed.snapshots.is_empty());
     let mut six = spec(1);
     six.address = "fd00::1".to_owned();
     let specs = BTreeMap::from([(host(1), six), (host(2), spec(2))]);
     let needed = needs(&Guard::PeersReachable { members: all(2) }, &specs);
-    assert_eq!(
-        needed.hosts[&host(2)].endpoints[0].to_string(),
-        "[fd00::1]:2380"
-    );
+    assert_eq!(needed.hosts[&host(2)].endpoints[0].to_string(), "[fd00::1]:2380");
 }

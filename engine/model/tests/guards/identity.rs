@@ -14,10 +14,8 @@ fn home(view: &View, id: u64) -> Option<(HostName, Tie)> {
 }
 
 fn connects_leader_to(view: &mut View, ids: &[u64]) {
-    let report = PeerReport::Read {
-        connected: ids.iter().copied().collect(),
-        disconnected: [9].into(),
-    };
+    let report =
+        PeerReport::Read { connected: ids.iter().copied().collect(), disconnected: [9].into() };
     view.peer_reports.insert(host(1), report);
 }
 

@@ -13,11 +13,7 @@ use super::support::{DATA, all, expect, facts, healthy_cluster, host, silence};
 fn settings(changed: &[(&str, &str)]) -> Settings {
     let mut settings = Settings::default();
     let urls = "https://198.18.0.12:2379,https://127.0.0.1:2379";
-    let own = [
-        ("name", "etcd2"),
-        ("data-dir", DATA),
-        ("listen-client-urls", urls),
-    ];
+    let own = [("name", "etcd2"), ("data-dir", DATA), ("listen-client-urls", urls)];
     for (flag, value) in own.iter().chain(changed) {
         settings.set(flag, value, "/etc/etcd.env:7");
     }
@@ -58,10 +54,7 @@ fn own_next_start() -> NextStart {
 }
 
 fn guard() -> Guard {
-    Guard::InstallationMatches {
-        members: all(3),
-        installs: Vec::new(),
-    }
+    Guard::InstallationMatches { members: all(3), installs: Vec::new() }
 }
 
 #[test]
@@ -72,66 +65,36 @@ fn compares_the_running_member() {
     for (flag, value, found) in [
         ("name", "node2", "`etcd_name`"),
         ("data-dir", "/var/lib/etcd/default", "`etcd_data_dir`"),
-        (
-            "listen-client-urls",
-            "https://198.18.0.12:4001",
-            "`etcd_client_port`",
-        ),
+        ("listen-client-urls", "https://198.18.0.12:4001", "`etcd_client_port`"),
         ("listen-client-urls", "http://0.0.0.0:2379", "`etcd_scheme`"),
-        (
-            "listen-client-urls",
-            "https://10.3.0.2:2379",
-            "`etcd_address`",
-        ),
+        ("listen-client-urls", "https://10.3.0.2:2379", "`etcd_address`"),
         ("wal-dir", "/srv/wal", "`etcd_wal_dir`"),
     ] {
-        expect(
-            &guard(),
-            &running(&[(flag, value)], unit()),
-            "violated",
-            found,
-        );
+        expect(&guard(), &running(&[(flag, value)], unit()), "violated", found);
     }
     let elsewhere = running(&[], Launcher::Unit("etcd3".into()));
     expect(&guard(), &elsewhere, "violated", "`etcd_unit`");
     let pod = running(&[], Launcher::Pod);
-    expect(
-        &guard(),
-        &pod,
-        "violated",
-        "etcd on `etcd2` runs in a static pod",
-    );
+    expect(&guard(), &pod, "violated", "etcd on `etcd2` runs in a static pod");
 }
 
 #[test]
 fn compares_the_next_start() {
-    expect(
-        &guard(),
-        &stopped(own_next_start()),
-        "holds",
-        "3 of 3 hosts",
-    );
+    expect(&guard(), &stopped(own_next_start()), "holds", "3 of 3 hosts");
     let mut next = own_next_start();
     next.files = vec!["/etc/default/etcd".into()];
     next.user = "root".into();
-    next.settings
-        .set("data-dir", "/var/lib/etcd/default", "etcd.service");
+    next.settings.set("data-dir", "/var/lib/etcd/default", "etcd.service");
     let what = "`etcd_config`, `etcd_user`, `etcd_data_dir`";
     expect(&guard(), &stopped(next.clone()), "violated", what);
     // The run writes the unit, and no process uses the old one.
-    let installs = Guard::InstallationMatches {
-        members: all(3),
-        installs: vec![host(2)],
-    };
+    let installs = Guard::InstallationMatches { members: all(3), installs: vec![host(2)] };
     expect(&installs, &stopped(next), "holds", "3 of 3 hosts");
 }
 
 #[test]
 fn a_member_that_listens_elsewhere_is_not_down() {
-    let lost = Guard::QuorumLost {
-        members: all(3),
-        ignores_unlisted: false,
-    };
+    let lost = Guard::QuorumLost { members: all(3), ignores_unlisted: false };
     let healthy = Guard::ClusterHealthy { members: all(3) };
     let refused = |mut view: View| {
         for n in 1..=3 {
@@ -202,31 +165,19 @@ fn members_are_as_installed_on_their_hosts() {
         let declared = view.specs.clone();
         view.installed_members(&declared)[&host(2)].clone()
     };
-    assert_eq!(
-        found(&healthy_cluster(3)),
-        healthy_cluster(3).specs[&host(2)]
-    );
+    assert_eq!(found(&healthy_cluster(3)), healthy_cluster(3).specs[&host(2)]);
 
     let changed = [
         ("name", "node2"),
         ("data-dir", "/srv/etcd"),
-        (
-            "listen-client-urls",
-            "http://127.0.0.1:2381,http://10.3.0.2:4001",
-        ),
+        ("listen-client-urls", "http://127.0.0.1:2381,http://10.3.0.2:4001"),
         ("cert-file", "/etc/ssl/etcd/member-node2.pem"),
     ];
     let view = running(&changed, unit());
     let member = found(&view);
-    assert_eq!(
-        (member.name.as_str(), member.data_dir.as_str()),
-        ("node2", "/srv/etcd")
-    );
+    assert_eq!((member.name.as_str(), member.data_dir.as_str()), ("node2", "/srv/etcd"));
     assert_eq!(member.client_url(), "http://10.3.0.2:4001");
-    assert_eq!(
-        member.pki_file("server.crt"),
-        "/etc/ssl/etcd/member-node2.pem"
-    );
+    assert_eq!(member.pki_file("server.crt"), "/etc/ssl/etcd/member-node2.pem");
     assert_eq!(member.pki_file("server.key"), "/etc/ssl/etcd/server.key");
 
     // A variable that the inventory sets stays, even if the host disagrees.
@@ -242,10 +193,7 @@ fn members_are_as_installed_on_their_hosts() {
 #[test]
 fn units_next_to_a_static_pod_are_unused() {
     let mut view = running(&[], Launcher::Pod);
-    let unused = NextStart {
-        settings: Settings::default(),
-        ..own_next_start()
-    };
+    let unused = NextStart { settings: Settings::default(), ..own_next_start() };
     let service = facts(&mut view, 2).services.get_mut("etcd").unwrap();
     service.next_start = Some(unused);
     assert_eq!(view.installed_members(&view.specs)[&host(2)].name, "etcd2");
@@ -263,10 +211,7 @@ fn names_with_paths_are_refused() {
 /// A run was killed after it wrote the unit, and before it wrote the settings.
 #[test]
 fn unfinished_units_say_nothing() {
-    let next = NextStart {
-        settings: Settings::default(),
-        ..own_next_start()
-    };
+    let next = NextStart { settings: Settings::default(), ..own_next_start() };
     let view = stopped(next);
     assert_eq!(view.installed_members(&view.specs), view.specs);
 }
@@ -274,15 +219,9 @@ fn unfinished_units_say_nothing() {
 #[test]
 fn a_unit_without_data_is_an_installation_if_it_has_a_members_settings() {
     let found = |settings: &Settings, has_list: bool| {
-        let mut view = stopped(NextStart {
-            settings: settings.clone(),
-            ..own_next_start()
-        });
+        let mut view = stopped(NextStart { settings: settings.clone(), ..own_next_start() });
         // It isn't known yet whether there is data.
-        assert_eq!(
-            view.installed_members(&view.specs)[&host(2)].data_dir,
-            "/srv/etcd"
-        );
+        assert_eq!(view.installed_members(&view.specs)[&host(2)].data_dir, "/srv/etcd");
         let dirs = &mut facts(&mut view, 2).data_dirs;
         dirs.insert("/srv/etcd".into(), DataDirFacts::default());
         silence(&mut view, 2, SilentCause::Refused);
@@ -290,9 +229,7 @@ fn a_unit_without_data_is_an_installation_if_it_has_a_members_settings() {
             silence(&mut view, 1, SilentCause::Refused);
             silence(&mut view, 3, SilentCause::Refused);
         }
-        view.installed_members(&view.specs)[&host(2)]
-            .data_dir
-            .clone()
+        view.installed_members(&view.specs)[&host(2)].data_dir.clone()
     };
     let member = settings(&[("name", "other"), ("data-dir", "/srv/etcd")]);
     assert_eq!(found(&member, false), "/srv/etcd");
@@ -311,9 +248,7 @@ fn does_not_guess_between_two_etcds() {
     let found = facts(&mut view, 2);
     found.services.clear();
     found.machine_id = "its own".into();
-    found
-        .etcd_processes
-        .append(&mut facts(&mut other, 2).etcd_processes);
+    found.etcd_processes.append(&mut facts(&mut other, 2).etcd_processes);
     expect(&guard(), &view, "violated", "data in /srv/a and /srv/b");
     assert_eq!(view.installed_members(&view.specs)[&host(2)].unit, "etcd");
     view.specs.get_mut(&host(2)).unwrap().data_dir = "/srv/b".into();

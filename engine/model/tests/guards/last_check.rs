@@ -13,12 +13,7 @@ fn ask(change: &FinalChange, initiator: Initiator, view: &View) -> Option<Object
 
 fn splits(view: &View, stopped: &[usize]) -> bool {
     let stopped = stopped.iter().map(|n| spec(*n).peer_url()).collect();
-    ask(
-        &FinalChange::NewCluster { stopped },
-        Initiator::Operator,
-        view,
-    )
-    .is_some()
+    ask(&FinalChange::NewCluster { stopped }, Initiator::Operator, view).is_some()
 }
 
 /// A removal that is based on the list of etcd1.
@@ -73,23 +68,14 @@ fn a_split_brain_can_be_resolved_on_all_of_its_hosts() {
 #[test]
 fn one_wrong_list_removes_nobody() {
     let view = three(takes_others_for_learners);
-    let refusal = Objection::UnconfirmedList {
-        agreeing: 1,
-        voters: 3,
-    };
+    let refusal = Objection::UnconfirmedList { agreeing: 1, voters: 3 };
     assert_eq!(removal(&view, &[2, 3], Initiator::Operator), Some(refusal));
 }
 
 #[test]
 fn the_member_list_is_one_that_the_others_do_not_contradict() {
     let right = listed_members(&[1, 2, 3]);
-    assert_eq!(
-        three(takes_others_for_learners)
-            .cluster
-            .membership()
-            .unwrap(),
-        right
-    );
+    assert_eq!(three(takes_others_for_learners).cluster.membership().unwrap(), right);
 
     for wrong in [&[1, 3][..], &[1, 2, 3, 4]] {
         let mut view = three(|view| status(view, 3).members = Some(listed_members(wrong)));
@@ -126,17 +112,10 @@ fn a_repair_removes_a_member_that_serves_without_a_vote() {
 #[test]
 fn a_repair_only_removes_a_leader_with_the_wrong_data() {
     let mut view = healthy_cluster(3);
-    assert!(matches!(
-        removal(&view, &[1], Initiator::Repair),
-        Some(Objection::Serves { .. })
-    ));
+    assert!(matches!(removal(&view, &[1], Initiator::Repair), Some(Objection::Serves { .. })));
 
     for (n, hash) in [(1, 7), (2, 8), (3, 8)] {
-        status(&mut view, n).hash = Some(HashKv {
-            hash,
-            revision: 5,
-            compact_revision: -1,
-        });
+        status(&mut view, n).hash = Some(HashKv { hash, revision: 5, compact_revision: -1 });
     }
     assert_eq!(removal(&view, &[1], Initiator::Repair), None);
 }

@@ -48,15 +48,8 @@ fn plan(steps: &str) -> Plan {
         let planned = PlannedAction {
             action: action(word),
             summary: String::new(),
-            change: if word == "started" {
-                Change::None { found }
-            } else {
-                Change::Opaque
-            },
-            undo: (word == "join")
-                .then(|| action("archive"))
-                .into_iter()
-                .collect(),
+            change: if word == "started" { Change::None { found } } else { Change::Opaque },
+            undo: (word == "join").then(|| action("archive")).into_iter().collect(),
             place: Default::default(),
         };
         let work = |digit: u8| HostWork {
@@ -106,16 +99,8 @@ fn the_stake_follows_from_the_actions() {
         ("start 1, archive 3", &[3], Kept::Others),
         ("archive 123", &[1, 2, 3], Kept::Nothing),
         ("upload-other 1, archive 1, restore 1", &[1], unknown_file),
-        (
-            "save-other 1, upload 1, archive 12, restore 1",
-            &[1, 2],
-            snapshot_file(),
-        ),
-        (
-            "save 1, upload 1, archive 12, restore 1",
-            &[1, 2],
-            survivor("s.db"),
-        ),
+        ("save-other 1, upload 1, archive 12, restore 1", &[1, 2], snapshot_file()),
+        ("save 1, upload 1, archive 12, restore 1", &[1, 2], survivor("s.db")),
     ] {
         let expected = (!hosts.is_empty()).then(|| stake(hosts, kept));
         assert_eq!(Stake::of(&plan(steps)), expected, "{steps}");
@@ -125,10 +110,7 @@ fn the_stake_follows_from_the_actions() {
 #[test]
 fn a_start_before_a_move_begins_a_new_stage() {
     let stages = Stage::all(&plan("archive 2, start 2, stop 3, archive 3, start 3"));
-    let stage = |steps, n| Stage {
-        steps,
-        stake: stake(&[n], Kept::Others),
-    };
+    let stage = |steps, n| Stage { steps, stake: stake(&[n], Kept::Others) };
     assert_eq!(stages, [stage(0..3, 2), stage(3..usize::MAX, 3)]);
     let at_risk = |view: View| [0, 1].map(|n| stages[n].stake_before_run(&view).hosts.len());
     assert_eq!(at_risk(healthy_cluster(3)), [1, 0]);
@@ -145,26 +127,11 @@ fn each_stake_reads_what_it_compares() {
         (stake(&[1, 2, 3], Kept::Others), true, u64::MAX, false, None),
         (stake(&[1, 2, 3], Kept::Nothing), false, 0, true, None),
         (stake(&[1], Kept::Elected), false, quick, false, None),
-        (
-            stake(&[1], snapshot_file()),
-            false,
-            u64::MAX,
-            true,
-            Some("s.db"),
-        ),
-        (
-            stake(&[1], survivor("x.db")),
-            true,
-            u64::MAX,
-            false,
-            Some("x.db"),
-        ),
+        (stake(&[1], snapshot_file()), false, u64::MAX, true, Some("s.db")),
+        (stake(&[1], survivor("x.db")), true, u64::MAX, false, Some("x.db")),
     ] {
         let needs = stake.needs(&specs);
-        assert_eq!(
-            (needs.disks_of_replicas, needs.compared_bytes),
-            (replicas, bytes)
-        );
+        assert_eq!((needs.disks_of_replicas, needs.compared_bytes), (replicas, bytes));
         assert_eq!(needs.query.hash_at.is_some(), stake.kept == Kept::Others);
         assert_eq!((stake.is_chosen(), stake.snapshot()), (is_chosen, file));
     }
@@ -236,10 +203,7 @@ fn a_loss_is_counted_against_the_newest_copy_of_each_history() {
     assert_eq!(counted(&view, snapshot_file()), ["`etcd2`"]);
     assert!(counted(&view, Kept::Others).is_empty());
     add_backup(&mut view, "x.db", "xyz");
-    assert_eq!(
-        counted(&view, snapshot_file()),
-        ["`etcd2`", "the backup xyz"]
-    );
+    assert_eq!(counted(&view, snapshot_file()), ["`etcd2`", "the backup xyz"]);
     add_backup(&mut view, "b.db", "abcde");
     let backups = ["the backup xyz", "the backup abcde"];
     assert_eq!(counted(&view, snapshot_file()), backups);
@@ -256,10 +220,7 @@ fn a_missing_volume_may_have_data() {
     dir.missing_mount = Some("/var/lib".into());
     let stake = stake(&[2, 3], Kept::Others);
     let why = "its volume /var/lib isn't mounted".to_owned();
-    assert_eq!(
-        stake.unread_disks(&view).collect::<Vec<_>>(),
-        [(&host(3), why)]
-    );
+    assert_eq!(stake.unread_disks(&view).collect::<Vec<_>>(), [(&host(3), why)]);
     let gaps = stake.gaps(&view);
     assert!(gaps[0].is_unknown() && !gaps[0].is_other_history() && gaps[0].needs_consent);
 }
@@ -268,10 +229,7 @@ fn a_missing_volume_may_have_data() {
 fn a_member_only_joins_a_cluster_that_has_its_confirmed_writes() {
     let long = "abcdefghijkl";
     for (started, cluster_id, gaps) in [(3, CLUSTER, 1), (3, 0xc2, 0), (2, CLUSTER, 0)] {
-        let own_log = StoredLog {
-            cluster_id,
-            ..log(long, 2, 12)
-        };
+        let own_log = StoredLog { cluster_id, ..log(long, 2, 12) };
         let mut view = three(|view| stop(view, 3));
         let stored = disk(database(long), Some(own_log));
         view.stored.insert(host(3), Ok(stored));
@@ -311,8 +269,7 @@ fn an_accepted_loss_ends_with_the_last_write_that_the_plan_saw() {
 #[test]
 fn an_unreadable_disk_only_goes_if_the_plan_said_so() {
     let mut view = three(all_down);
-    view.stored
-        .insert(host(1), Err("input/output error".into()));
+    view.stored.insert(host(1), Err("input/output error".into()));
     let seen = Mark::of(&host(1), &with_disks(["a"; 3]));
     for (lacks, until, holds) in [
         (None, None, true),
@@ -321,12 +278,7 @@ fn an_unreadable_disk_only_goes_if_the_plan_said_so() {
         (Some("1 revision"), Some(seen), false),
     ] {
         let (host, lacks) = (host(1), lacks.map(str::to_owned));
-        let loss = Loss {
-            is_read_in_run: false,
-            host,
-            lacks,
-            until,
-        };
+        let loss = Loss { is_read_in_run: false, host, lacks, until };
         assert_eq!(loss.still_holds(&view), holds, "{loss:?}");
     }
 }
@@ -348,13 +300,8 @@ fn passwords_only_differ_between_revisions() {
     for (revision, changed) in [(1, "b"), (2, "bc")] {
         let mut loss = UserLoss::default();
         loss.add(&kept, &users(revision, "a1 b2 c1 e1", "a1 c2", "r1 s2 t1"));
-        let lost = [
-            loss.users,
-            loss.deleted_users,
-            loss.changed_users,
-            loss.roles,
-            loss.changed_roles,
-        ];
+        let lost =
+            [loss.users, loss.deleted_users, loss.changed_users, loss.roles, loss.changed_roles];
         let lost = lost.map(|names| names.into_iter().collect::<String>());
         assert_eq!(lost, ["e", "d", changed, "t", "s"]);
     }
@@ -383,16 +330,8 @@ fn the_loss_of_a_pod_ends_with_the_revision_that_the_plan_saw() {
     let view = with_disks(["ab"; 3]);
     let revision = view.held_data(&host(1)).unwrap().database.revision;
     for (later, holds, is_unchanged) in [(-1, false, false), (0, true, true), (1, true, false)] {
-        let until = Mark {
-            revision: Some(revision + later),
-            ..Mark::default()
-        };
-        let loss = Loss {
-            is_read_in_run: false,
-            host: host(1),
-            lacks: None,
-            until: Some(until),
-        };
+        let until = Mark { revision: Some(revision + later), ..Mark::default() };
+        let loss = Loss { is_read_in_run: false, host: host(1), lacks: None, until: Some(until) };
         let found = (loss.still_holds(&view), loss.is_unchanged(&view));
         assert_eq!(found, (holds, is_unchanged), "{later}");
     }
@@ -413,8 +352,7 @@ fn only_the_first_entry_of_a_term_needs_no_replay() {
             ..log(keys, 2, 2)
         };
         let mut view = three(all_down);
-        view.stored
-            .insert(host(1), Ok(disk(database("ab"), Some(own_log))));
+        view.stored.insert(host(1), Ok(disk(database("ab"), Some(own_log))));
         let first = host(1);
         let copy = view.held_data(&first).unwrap();
         assert_eq!(copy.has_applied_all(), has_applied_all, "{keys} {terms:?}");

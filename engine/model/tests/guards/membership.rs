@@ -112,10 +112,7 @@ fn matches(view: &View) -> Verdict {
 
 #[track_caller]
 fn violated(verdict: Verdict, text: &str, help: &str) {
-    let expected = Verdict::Violated {
-        observed: text.to_owned(),
-        help: Some(help.to_owned()),
-    };
+    let expected = Verdict::Violated { observed: text.to_owned(), help: Some(help.to_owned()) };
     assert_eq!(verdict, expected);
 }
 
@@ -147,10 +144,7 @@ fn without_a_member_list_verdicts_are_unknown() {
 
 #[test]
 fn membership_settled() {
-    holds(
-        settled(&healthy_cluster(3), &[]),
-        "3 of 3 listed members settled",
-    );
+    holds(settled(&healthy_cluster(3), &[]), "3 of 3 listed members settled");
 
     let mut view = healthy_cluster(3);
     change_member_lists(&mut view, |l| l[2].is_learner = true);
@@ -191,17 +185,11 @@ fn unhealthy_members_are_not_settled() {
     silence(&mut view, 3, SilentCause::Down);
     violated(settled(&view, &[]), "`etcd3` is down: no answer", REPAIR);
     silence(&mut view, 3, SilentCause::Timeout);
-    unknown(
-        settled(&view, &[]),
-        "`etcd3` couldn't be queried: no answer",
-    );
+    unknown(settled(&view, &[]), "`etcd3` couldn't be queried: no answer");
 
     let mut view = healthy_cluster(3);
     for n in 1..=3 {
-        status(&mut view, n).alarms.push(Alarm {
-            member_id: 2,
-            kind: "NOSPACE".to_owned(),
-        });
+        status(&mut view, n).alarms.push(Alarm { member_id: 2, kind: "NOSPACE".to_owned() });
     }
     violated(
         settled(&view, &[]),
@@ -224,10 +212,7 @@ fn ignores_alarms_of_leaving_members() {
     let mut view = healthy_cluster(3);
     let raise = |view: &mut View, kind: &str| {
         for n in [1, 2, 3] {
-            status(view, n).alarms = vec![Alarm {
-                member_id: 2,
-                kind: kind.to_owned(),
-            }];
+            status(view, n).alarms = vec![Alarm { member_id: 2, kind: kind.to_owned() }];
         }
     };
     raise(&mut view, "CORRUPT");
@@ -240,10 +225,7 @@ fn ignores_alarms_of_leaving_members() {
 
     status(&mut view, 3).quota = Some(10 << 20);
     status(&mut view, 3).db_size = 10 << 20;
-    assert_eq!(
-        settled(&view, &[2]).text(),
-        "alarm NOSPACE is active on `etcd2`"
-    );
+    assert_eq!(settled(&view, &[2]).text(), "alarm NOSPACE is active on `etcd2`");
 }
 
 #[test]
@@ -253,20 +235,13 @@ fn members_that_lag_or_have_no_leader_are_not_settled() {
     status(&mut view, 2).raft_applied_index = 4_000;
     holds(settled(&view, &[]), "3 of 3 listed members settled");
     status(&mut view, 2).raft_applied_index = 3_999;
-    violated(
-        settled(&view, &[]),
-        "`etcd2` is 5001 entries behind",
-        lagging,
-    );
+    violated(settled(&view, &[]), "`etcd2` is 5001 entries behind", lagging);
 
     let mut view = healthy_cluster(3);
     status(&mut view, 3).leader = 0;
     violated(settled(&view, &[]), "`etcd3` has no leader", REPAIR);
     status(&mut view, 3).leader = 2;
-    unknown(
-        settled(&view, &[]),
-        "the members don't agree on a leader yet",
-    );
+    unknown(settled(&view, &[]), "the members don't agree on a leader yet");
     status(&mut view, 3).cluster_id = 0xc2;
     let verdict = settled(&view, &[]);
     let several = "the members belong to different clusters: `etcd1`, `etcd2` to c1; `etcd3` to c2";
@@ -314,18 +289,12 @@ fn removing_a_learner_costs_no_vote() {
     let mut view = healthy_cluster(3);
     change_member_lists(&mut view, |l| l[2].is_learner = true);
     status(&mut view, 3).is_learner = true;
-    holds(
-        removal(&view, &[3]),
-        "afterwards 2 of 2 voters are healthy, 2 needed for quorum",
-    );
+    holds(removal(&view, &[3]), "afterwards 2 of 2 voters are healthy, 2 needed for quorum");
 }
 
 #[test]
 fn inventory_matches() {
-    holds(
-        matches(&healthy_cluster(3)),
-        "3 members, as in the inventory",
-    );
+    holds(matches(&healthy_cluster(3)), "3 members, as in the inventory");
 
     let mut view = healthy_cluster(3);
     view.specs.insert(host(4), spec(4));
@@ -381,10 +350,7 @@ fn accepts_members_with_other_peer_urls() {
         matches(&view),
         "3 members, as in the inventory; `etcd1` with different peer URLs, which `member-update.etcdrb` fixes",
     );
-    assert_eq!(
-        view.specs[&host(1)].client_url(),
-        "https://198.18.0.11:2379"
-    );
+    assert_eq!(view.specs[&host(1)].client_url(), "https://198.18.0.11:2379");
     assert_eq!(view.specs[&host(1)].peer_url(), "http://198.18.0.11:2380");
 }
 
@@ -401,10 +367,7 @@ fn all_queried_needs_every_member() {
     for n in 1..=3 {
         status(&mut view, n).members = None;
     }
-    assert!(
-        all_queried(&view),
-        "no member list: those in the inventory count"
-    );
+    assert!(all_queried(&view), "no member list: those in the inventory count");
     view.specs.insert(host(4), spec(4));
     assert!(!all_queried(&view));
     assert!(!all_queried(&View::default()));
@@ -424,12 +387,7 @@ fn has_safe_order(
         || (leaving_unhealthy > 0
             && has_safe_order(voters - 1, healthy, leaving_unhealthy - 1, leaving_healthy))
         || (leaving_healthy > 0
-            && has_safe_order(
-                voters - 1,
-                healthy - 1,
-                leaving_unhealthy,
-                leaving_healthy - 1,
-            ))
+            && has_safe_order(voters - 1, healthy - 1, leaving_unhealthy, leaving_healthy - 1))
 }
 
 proptest! {
@@ -473,11 +431,7 @@ fn all_unlisted() {
     );
     let mut half = healthy_cluster(3);
     change_member_lists(&mut half, |list| list[2].is_learner = true);
-    violated(
-        unlisted(&half, &[3]),
-        "`etcd3` is already a member of the cluster",
-        REPAIR,
-    );
+    violated(unlisted(&half, &[3]), "`etcd3` is already a member of the cluster", REPAIR);
     let mut silent = healthy_cluster(3);
     (1..=3).for_each(|n| silence(&mut silent, n, SilentCause::Timeout));
     unknown(unlisted(&silent, &[3]), "no member reports the member list");
@@ -490,10 +444,7 @@ fn a_loopback_url_makes_no_other_host_a_member() {
     for spec in view.specs.values_mut() {
         "localhost".clone_into(&mut spec.address);
     }
-    let listed = Member {
-        peer_urls: vec!["https://localhost:2380".to_owned()],
-        ..member(2)
-    };
+    let listed = Member { peer_urls: vec!["https://localhost:2380".to_owned()], ..member(2) };
     status(&mut view, 1).members = Some(vec![listed.clone()]);
 
     assert_eq!(listed_member(&host(2), &view), Some(&listed));

@@ -22,21 +22,14 @@ fn move_to(view: &mut View, n: usize, index: u64) {
 }
 
 const fn at(index: u64) -> LaterReading {
-    LaterReading::At {
-        revision: 1 + index.cast_signed(),
-        applied_index: index,
-    }
+    LaterReading::At { revision: 1 + index.cast_signed(), applied_index: index }
 }
 
 /// etcd1 and etcd2 have answered at entry 2. The WAL of etcd3 was read later, and has `logged`.
 fn read_later(logged: &str, later: LaterReading) -> View {
     let mut view = three(|view| stop(view, 3));
-    let wal = StoredLog {
-        cluster_id: CLUSTER,
-        ..log(logged, 2, logged.len() as u64)
-    };
-    view.stored
-        .insert(host(3), Ok(disk(database("a"), Some(wal))));
+    let wal = StoredLog { cluster_id: CLUSTER, ..log(logged, 2, logged.len() as u64) };
+    view.stored.insert(host(3), Ok(disk(database("a"), Some(wal))));
     for n in 1..=2 {
         move_to(&mut view, n, 2);
         view.later.insert(host(n), later);
@@ -46,10 +39,7 @@ fn read_later(logged: &str, later: LaterReading) -> View {
 
 #[test]
 fn a_disk_is_only_ahead_of_a_later_reading() {
-    let stake = Stake {
-        hosts: vec![host(3)],
-        kept: Kept::Others,
-    };
+    let stake = Stake { hosts: vec![host(3)], kept: Kept::Others };
     let lacks_writes = |later| {
         let gaps = stake.gaps(&read_later("abcd", later));
         let mut open = gaps.iter().filter(|gap| gap.needs_consent);
@@ -66,12 +56,8 @@ fn a_disk_only_contains_the_cluster_of_a_later_reading() {
         let mut view = read_later("ab", later);
         let hosts = [host(1), host(3)];
         for n in [1, 3] {
-            let wal = StoredLog {
-                cluster_id: CLUSTER,
-                ..log("ab", 2, 2)
-            };
-            view.stored
-                .insert(host(n), Ok(disk(database("ab"), Some(wal))));
+            let wal = StoredLog { cluster_id: CLUSTER, ..log("ab", 2, 2) };
+            view.stored.insert(host(n), Ok(disk(database("ab"), Some(wal))));
         }
         let [cluster, disk] = [0, 1].map(|n| view.held_data(&hosts[n]).unwrap());
         compare(&disk, &cluster) == Comparison::Contains
@@ -84,10 +70,7 @@ fn a_disk_only_contains_the_cluster_of_a_later_reading() {
 #[test]
 fn a_healthy_cluster_is_only_asked_again_if_a_file_looks_ahead() {
     let with_backup = |revision| {
-        let backup = KnownBackup {
-            revision,
-            ..KnownBackup::default()
-        };
+        let backup = KnownBackup { revision, ..KnownBackup::default() };
         read_too_early(&three(|view| view.backups.push(backup))).len()
     };
     assert_eq!((with_backup(10), with_backup(11)), (0, 3));
@@ -124,11 +107,9 @@ fn reading_of_member_2(later: &[(usize, u64, u64)]) -> LaterReading {
 #[test]
 fn a_later_answer_counts_once_a_member_has_applied_what_the_leader_has_committed() {
     assert_eq!(reading_of_member_2(&[(1, 9, 9), (2, 7, 7)]), at(7));
-    for later in [
-        &[(1, 9, 8), (2, 9, 8), (3, 9, 7)][..],
-        &[(2, 7, 7), (3, 7, 7)],
-        &[(1, 9, 9), (3, 9, 9)],
-    ] {
+    for later in
+        [&[(1, 9, 8), (2, 9, 8), (3, 9, 7)][..], &[(2, 7, 7), (3, 7, 7)], &[(1, 9, 9), (3, 9, 9)]]
+    {
         assert_eq!(reading_of_member_2(later), LaterReading::Unknown);
     }
 }

@@ -47,12 +47,7 @@ fn a_voter_that_the_inventory_lacks_is_not_gone() {
     tried(&mut view, &[2, 3], &Connect::Refused);
     expect(&guard(), &view, "unknown", text);
     tried(&mut view, &[2, 3], &Connect::Accepted);
-    expect(
-        &guard(),
-        &view,
-        "violated",
-        "`etcd3` (https://198.18.0.13:2380) still listen",
-    );
+    expect(&guard(), &view, "violated", "`etcd3` (https://198.18.0.13:2380) still listen");
 }
 
 #[test]
@@ -117,15 +112,7 @@ fn a_blank_host_only_yields_to_a_quorum_that_listens() {
 
 #[test]
 fn silence_does_not_show_that_quorum_is_lost() {
-    let lost = |ignores_unlisted| Guard::QuorumLost {
-        members: all(1),
-        ignores_unlisted,
-    };
-    expect(
-        &lost(false),
-        &short_inventory(),
-        "unknown",
-        "`etcd2` is on none",
-    );
+    let lost = |ignores_unlisted| Guard::QuorumLost { members: all(1), ignores_unlisted };
+    expect(&lost(false), &short_inventory(), "unknown", "`etcd2` is on none");
     expect(&lost(true), &short_inventory(), "holds", "0 of 3");
 }

@@ -24,11 +24,7 @@ fn dir(view: &mut View, n: usize) -> &mut DataDirFacts {
 
 /// One letter for each host: its header is read, the whole disk, or nothing.
 fn reads(view: &View, disks: DiskReading, disks_of_replicas: bool) -> String {
-    let needs = Needs {
-        disks,
-        disks_of_replicas,
-        ..Needs::default()
-    };
+    let needs = Needs { disks, disks_of_replicas, ..Needs::default() };
     let queries = disks_to_read(view, &needs);
     let letter = |n| match queries.iter().find(|(own, _)| *own == host(n)) {
         Some((_, DiskQuery::Whole)) => 'W',
@@ -82,21 +78,12 @@ fn older_wal_files_are_read_if_another_member_ends_in_them() {
 
 #[test]
 fn a_put_that_repeats_an_old_one_does_not_prove_the_writes_before_it() {
-    let put = Write {
-        revision: None,
-        ..database("a").writes()[0].clone()
-    };
+    let put = Write { revision: None, ..database("a").writes()[0].clone() };
     let mut database = database("ab");
     database.found.writes.insert(put.clone(), Presence::Present);
     // Its older files, which have the first put, weren't read.
-    let log = StoredLog {
-        last_puts: [(4, put)].into(),
-        ..log("abxa", 2, 4)
-    };
-    let backup = DataCopy {
-        database,
-        ..DataCopy::default()
-    };
+    let log = StoredLog { last_puts: [(4, put)].into(), ..log("abxa", 2, 4) };
+    let backup = DataCopy { database, ..DataCopy::default() };
     let member = DataCopy {
         log: Some(&log),
         pending: 2,
@@ -129,10 +116,8 @@ fn data_that_an_unfinished_run_has_moved_is_held_but_not_usable() {
     let moved = |view: &mut View| {
         wipe(view, 3);
         dir(view, 3).aside = vec![format!("{DATA}.r6"), format!("{DATA}.r7")];
-        facts(view, 3).last_run = Some(Box::new(RunSummary {
-            run: "r7".into(),
-            ..RunSummary::default()
-        }));
+        facts(view, 3).last_run =
+            Some(Box::new(RunSummary { run: "r7".into(), ..RunSummary::default() }));
     };
     let (mut view, third) = (three(all_down), host(3));
     moved(&mut view);
@@ -147,11 +132,8 @@ fn data_that_an_unfinished_run_has_moved_is_held_but_not_usable() {
     let mut refilled = view.clone();
     dir(&mut refilled, 3).has_member = true;
     assert_eq!(refilled.stranded_dir(&third), None);
-    facts(&mut view, 3).lock = Some(LockFacts {
-        run: "r7".into(),
-        holder: String::new(),
-        since: String::new(),
-    });
+    facts(&mut view, 3).lock =
+        Some(LockFacts { run: "r7".into(), holder: String::new(), since: String::new() });
     assert_eq!(view.stranded_dir(&third), None, "the run can be resumed");
 }
 
@@ -160,10 +142,7 @@ fn a_follower_stands_for_the_cluster() {
     let best = |change: fn(&mut View)| best_replica(&three(change)).cloned();
     assert_eq!(best(|view| stop(view, 3)), Some(host(2)));
     assert_eq!(best(|view| status(view, 1).revision += 1), Some(host(1)));
-    assert_eq!(
-        best(|view| status(view, 3).is_learner = true),
-        Some(host(2))
-    );
+    assert_eq!(best(|view| status(view, 3).is_learner = true), Some(host(2)));
     assert_eq!(best(all_down), None);
 }
 
@@ -185,18 +164,13 @@ fn a_member_that_differs_is_no_replica() {
 }
 
 fn logged_put(key: u8) -> Write {
-    Write {
-        revision: None,
-        ..database(&char::from(key).to_string()).writes()[0].clone()
-    }
+    Write { revision: None, ..database(&char::from(key).to_string()).writes()[0].clone() }
 }
 
 /// The third member is stopped, and has applied `applied` of a log with `abc`.
 fn behind(applied: &str, commit_index: u64) -> View {
-    let own_log = StoredLog {
-        last_puts: [(3, logged_put(b'c'))].into(),
-        ..log("abc", 2, commit_index)
-    };
+    let own_log =
+        StoredLog { last_puts: [(3, logged_put(b'c'))].into(), ..log("abc", 2, commit_index) };
     let mut view = three(|view| stop(view, 3));
     (1..=2).for_each(|n| status(&mut view, n).raft_applied_index = 9);
     let stored = disk(database(applied), Some(own_log));
@@ -235,50 +209,29 @@ fn only_whole_databases_with_the_same_compaction_are_hashed() {
         view.stored.insert(host(n), Ok(disk(database(keys), None)));
     }
     let revisions = |view: &View, dir: &str| -> Vec<i64> {
-        revisions_to_hash(view)[&(host(1), dir.to_owned())]
-            .iter()
-            .copied()
-            .collect()
+        revisions_to_hash(view)[&(host(1), dir.to_owned())].iter().copied().collect()
     };
     assert_eq!(revisions(&view, DATA), [2, 3]);
     let mut with_copy = view.clone();
     let found = Ok(disk(database("abcd"), None));
-    with_copy
-        .directories
-        .insert((host(1), "/copy".into()), found);
+    with_copy.directories.insert((host(1), "/copy".into()), found);
     assert_eq!(revisions(&with_copy, DATA), [2, 3, 4]);
     assert_eq!(revisions(&with_copy, "/copy"), [2, 3, 4]);
-    view.stored
-        .get_mut(&host(2))
-        .unwrap()
-        .as_mut()
-        .unwrap()
-        .is_partial = true;
+    view.stored.get_mut(&host(2)).unwrap().as_mut().unwrap().is_partial = true;
     assert_eq!(revisions(&view, DATA), [2]);
-    let compacted = StoredDatabase {
-        compact_revision: 2,
-        ..database("a")
-    };
+    let compacted = StoredDatabase { compact_revision: 2, ..database("a") };
     view.stored.insert(host(3), Ok(disk(compacted, None)));
     assert!(revisions(&view, DATA).is_empty());
     let (members, chosen) = (all(3), all(1));
     let text = "the newest of all that could be read; its older keys couldn't be compared with the keys of `etcd3`";
-    expect(
-        &Guard::FurthestAhead { members, chosen },
-        &view,
-        "holds",
-        text,
-    );
+    expect(&Guard::FurthestAhead { members, chosen }, &view, "holds", text);
 }
 
 #[test]
 fn large_databases_are_not_compared() {
     let (mut view, size) = (three(all_down), 100);
     for (n, keys) in [(1, "abc"), (2, "a")] {
-        let mut found = StoredDatabase {
-            size,
-            ..database(keys)
-        };
+        let mut found = StoredDatabase { size, ..database(keys) };
         found.last_writes.as_mut().unwrap().drain(..keys.len() - 1);
         view.stored.insert(host(n), Ok(disk(found, None)));
     }
@@ -288,10 +241,7 @@ fn large_databases_are_not_compared() {
 
 #[test]
 fn a_log_without_a_database_is_replayed_onto_the_newest_one() {
-    let only_log = StoredData {
-        log: Some(log("abcd", 2, 4)),
-        ..StoredData::default()
-    };
+    let only_log = StoredData { log: Some(log("abcd", 2, 4)), ..StoredData::default() };
     let (mut view, first) = (three(all_down), host(1));
     view.stored.insert(host(1), Ok(only_log));
     let replay = |view: &View| {
@@ -347,10 +297,7 @@ fn a_member_that_answers_counts_with_what_it_reports() {
         assert_eq!(found.last_writes.is_some(), is_used, "{keys}");
         assert_eq!((found.revision, found.applied_index), (10, 3));
         assert_eq!((found.size, found.term, copy.time_s), (4096, None, None));
-        assert_eq!(
-            (copy.member_id, &*found.member_ids),
-            (Some(1), &[1, 2, 3][..])
-        );
+        assert_eq!((copy.member_id, &*found.member_ids), (Some(1), &[1, 2, 3][..]));
         assert!(copy.is_serving && copy.is_working && copy.log.is_some());
     }
 }
@@ -360,10 +307,7 @@ fn a_snapshot_is_a_copy_of_its_cluster() {
     let mut view = healthy_cluster(3);
     let found = view.snapshots.get_mut("s.db").unwrap();
     (found.taken_s, found.member_ids) = (Some(5), vec![7]);
-    found.source = Some(SnapshotSource {
-        cluster_id: "c1".into(),
-        ..SnapshotSource::default()
-    });
+    found.source = Some(SnapshotSource { cluster_id: "c1".into(), ..SnapshotSource::default() });
     let copy = view.snapshot_copy("s.db").unwrap();
     assert_eq!((copy.source, copy.cluster_id), (Source::Snapshot, CLUSTER));
     assert_eq!((copy.database.revision, copy.time_s), (9, Some(5)));
@@ -378,10 +322,7 @@ fn a_snapshot_is_a_copy_of_its_cluster() {
 fn a_sound_log_wins_among_equal_copies() {
     let (mut view, hosts) = (three(all_down), all(3));
     for (n, keys, damage) in [(1, "a", None), (2, "ab", Some("torn")), (3, "ab", None)] {
-        let own_log = StoredLog {
-            damage: damage.map(str::to_owned),
-            ..log(keys, 2, 1)
-        };
+        let own_log = StoredLog { damage: damage.map(str::to_owned), ..log(keys, 2, 1) };
         let stored = disk(database(keys), Some(own_log));
         view.stored.insert(host(n), Ok(stored));
     }

@@ -23,10 +23,7 @@ const FAILURES: [SilentCause; 7] = [
 ];
 
 fn lost() -> Guard {
-    Guard::QuorumLost {
-        members: all(3),
-        ignores_unlisted: false,
-    }
+    Guard::QuorumLost { members: all(3), ignores_unlisted: false }
 }
 
 /// No member answers, and every host is changed like this.
@@ -173,11 +170,7 @@ fn only_a_static_pod_that_has_just_started_is_waited_for() {
         let mut answer = facts(&mut view, 1).clone();
         answer.services.get_mut("etcd").unwrap().static_pod = is_pod.then(StaticPodFacts::default);
         answer.process_ages_ms.insert(100, age_ms);
-        assert_eq!(
-            may_crash_soon(&view, &host(1), &answer),
-            waits,
-            "{is_pod} {age_ms}"
-        );
+        assert_eq!(may_crash_soon(&view, &host(1), &answer), waits, "{is_pod} {age_ms}");
     }
 }
 
@@ -233,9 +226,7 @@ fn hosts_are_asked_only_if_they_can_add_something() {
     };
     assert!(is_asked(SilentCause::Timeout, |_, _| {}));
     assert!(is_asked(SilentCause::Refused, |view, _| view.hosts.clear()));
-    assert!(!is_asked(SilentCause::Timeout, |view, _| view
-        .hosts
-        .clear()));
+    assert!(!is_asked(SilentCause::Timeout, |view, _| view.hosts.clear()));
     assert!(!is_asked(SilentCause::Refused, stop));
     assert!(!is_asked(SilentCause::Refused, cut_off));
     assert_eq!(question_for_host(&healthy_cluster(3), &host(1)), None);

@@ -17,15 +17,9 @@ fn set_medium_hardware(view: &mut View) {
         facts.memory_bytes = 16 << 30;
         let disk = facts.disks.get_mut(DATA).unwrap();
         (disk.total, disk.available) = (120_000_000_000, 80_000_000_000);
-        let ssd = BlockDevice {
-            name: "sda".into(),
-            rotational: Some(false),
-        };
+        let ssd = BlockDevice { name: "sda".into(), rotational: Some(false) };
         facts.media = BTreeMap::from([(DATA.into(), vec![ssd])]);
-        let link = LinkFacts {
-            interface: "eth0".into(),
-            mbit: Some(1_000),
-        };
+        let link = LinkFacts { interface: "eth0".into(), mbit: Some(1_000) };
         facts.links = BTreeMap::from([(format!("198.18.0.1{n}"), link)]);
     }
 }
@@ -39,19 +33,11 @@ fn medium_hosts(change: impl FnOnce(&mut View)) -> View {
 
 #[test]
 fn fits_size() {
-    let guard = |size| Guard::FitsSize {
-        members: all(3),
-        size,
-    };
+    let guard = |size| Guard::FitsSize { members: all(3), size };
     let medium = guard(SizeClass::Medium);
     let good = medium_hosts(|_| {});
     expect(&medium, &good, "holds", "3 of 3 hosts fit `medium`");
-    expect(
-        &guard(SizeClass::Small),
-        &good,
-        "holds",
-        "3 of 3 hosts fit `small`",
-    );
+    expect(&guard(SizeClass::Small), &good, "holds", "3 of 3 hosts fit `small`");
     expect(
         &guard(SizeClass::Large),
         &good,
@@ -59,12 +45,7 @@ fn fits_size() {
         "`etcd1`: cores 4, 8 required; `etcd1`: memory 17.1 GB, 32.0 GB required",
     );
     let short = medium_hosts(|v| facts(v, 2).memory_bytes = 15_900_000_000);
-    expect(
-        &medium,
-        &short,
-        "violated",
-        "`etcd2`: memory 15.9 GB, 16.0 GB required",
-    );
+    expect(&medium, &short, "violated", "`etcd2`: memory 15.9 GB, 16.0 GB required");
     let full = medium_hosts(|v| facts(v, 3).disks.get_mut(DATA).unwrap().total = 99_999_999_999);
     expect(
         &medium,
@@ -74,41 +55,27 @@ fn fits_size() {
     );
     // A stack of disks is as slow as its slowest one.
     let spins = medium_hosts(|v| {
-        facts(v, 1).media.get_mut(DATA).unwrap().push(BlockDevice {
-            name: "sdb".into(),
-            rotational: Some(true),
-        });
+        facts(v, 1)
+            .media
+            .get_mut(DATA)
+            .unwrap()
+            .push(BlockDevice { name: "sdb".into(), rotational: Some(true) });
     });
-    expect(
-        &medium,
-        &spins,
-        "violated",
-        "SSD (sda), HDD (sdb), SSD or faster required",
-    );
+    expect(&medium, &spins, "violated", "SSD (sda), HDD (sdb), SSD or faster required");
 }
 
 #[test]
 fn unknown_values_fit_no_size() {
-    let medium = Guard::FitsSize {
-        members: all(3),
-        size: SizeClass::Medium,
-    };
+    let medium = Guard::FitsSize { members: all(3), size: SizeClass::Medium };
     // Virtual disks claim to spin unless configured otherwise, so only the opposite means
     // something.
     let with_virtual_disk = |rotational| {
         medium_hosts(move |v| {
-            facts(v, 1).media.get_mut(DATA).unwrap()[0] = BlockDevice {
-                name: "vda".into(),
-                rotational: Some(rotational),
-            };
+            facts(v, 1).media.get_mut(DATA).unwrap()[0] =
+                BlockDevice { name: "vda".into(), rotational: Some(rotational) };
         })
     };
-    expect(
-        &medium,
-        &with_virtual_disk(true),
-        "unknown",
-        "disk kind virtual (vda)",
-    );
+    expect(&medium, &with_virtual_disk(true), "unknown", "disk kind virtual (vda)");
     expect(&medium, &with_virtual_disk(false), "holds", "3 of 3");
     for hide in [
         (|f: &mut HostFacts| f.cores = 0) as fn(&mut HostFacts),
@@ -118,19 +85,9 @@ fn unknown_values_fit_no_size() {
         |f| f.links.clear(),
         |f| f.links.values_mut().for_each(|l| l.mbit = None),
     ] {
-        expect(
-            &medium,
-            &medium_hosts(|v| hide(facts(v, 2))),
-            "unknown",
-            "`etcd2`: ",
-        );
+        expect(&medium, &medium_hosts(|v| hide(facts(v, 2))), "unknown", "`etcd2`: ");
     }
-    expect(
-        &medium,
-        &medium_hosts(|v| cut_off(v, 2)),
-        "unknown",
-        "unreachable",
-    );
+    expect(&medium, &medium_hosts(|v| cut_off(v, 2)), "unknown", "unreachable");
     // Values that are too small win over unknown ones.
     let both = medium_hosts(|v| {
         facts(v, 1).cores = 1;
@@ -141,10 +98,7 @@ fn unknown_values_fit_no_size() {
 
 #[test]
 fn shows_sizes_as_a_table() {
-    let guard = Guard::FitsSize {
-        members: all(2),
-        size: SizeClass::Medium,
-    };
+    let guard = Guard::FitsSize { members: all(2), size: SizeClass::Medium };
     let view = medium_hosts(|v| {
         facts(v, 2).cores = 2;
         facts(v, 2).links.clear();
@@ -170,11 +124,7 @@ etcd2  network    1.0 Gbit/s     no interface has its address  UNKNOWN"
 
 #[test]
 fn fsync_within() {
-    let guard = Guard::FsyncWithin {
-        members: all(3),
-        limit_ms: 10,
-        run: "r1".into(),
-    };
+    let guard = Guard::FsyncWithin { members: all(3), limit_ms: 10, run: "r1".into() };
     let measured = |slowest: f64| {
         three(move |v| {
             for n in 1..=3 {
@@ -185,30 +135,17 @@ fn fsync_within() {
             }
         })
     };
-    expect(
-        &guard,
-        &measured(0.010),
-        "holds",
-        "3 of 3 disks are fast enough",
-    );
+    expect(&guard, &measured(0.010), "holds", "3 of 3 disks are fast enough");
     expect(
         &guard,
         &measured(0.0101),
         "violated",
         "`etcd2`: fsync p99 10.10 ms, longest 10.10 ms, p99 10.00 ms required",
     );
-    expect(
-        &guard,
-        &healthy_cluster(3),
-        "unknown",
-        "`measure-disk` does that",
-    );
+    expect(&guard, &healthy_cluster(3), "unknown", "`measure-disk` does that");
     let partly = three(|v| facts(v, 1).fsync = FsyncFacts::from_seconds("/", &[0.001]));
     expect(&guard, &partly, "unknown", "`etcd2`: fsync not measured");
     assert_eq!(FsyncFacts::from_seconds("/", &[]), None);
     let of_100 = FsyncFacts::from_seconds("/", &[[0.002; 99].as_slice(), &[0.5]].concat()).unwrap();
-    assert_eq!(
-        (of_100.count, of_100.p99_us, of_100.max_us),
-        (100, 2_000, 500_000)
-    );
+    assert_eq!((of_100.count, of_100.p99_us, of_100.max_us), (100, 2_000, 500_000));
 }

@@ -17,9 +17,7 @@ fn snapshot(view: &mut View) -> &mut SnapshotFacts {
 }
 
 fn file() -> RestoredSnapshot {
-    RestoredSnapshot::File {
-        path: "s.db".into(),
-    }
+    RestoredSnapshot::File { path: "s.db".into() }
 }
 
 /// A cluster with the id `c1` in one of these states: `deployed`, `restored` from another snapshot,
@@ -90,10 +88,7 @@ fn inventory_machines_and_cluster_id_decide_whose_a_snapshot_is() {
             SnapshotOwner::OtherCluster(_) => "other",
         };
         assert_eq!(found, expected, "{row:?}");
-        let guard = Guard::SnapshotOwned {
-            members: all(3),
-            path: "s.db".into(),
-        };
+        let guard = Guard::SnapshotOwned { members: all(3), path: "s.db".into() };
         match expected {
             "other" => expect(&guard, &view, "violated", "`/ops/some.inv`"),
             _ => expect(&guard, &view, "holds", ""),
@@ -115,10 +110,7 @@ fn a_name_tells_the_clusters_of_one_inventory_apart() {
         snapshot_owner(&view.snapshots["s.db"], &view)
     };
     assert!(matches!(owner("staging"), SnapshotOwner::OtherCluster(_)));
-    assert!(matches!(
-        owner(&spec(1).cluster),
-        SnapshotOwner::Uncertain(_)
-    ));
+    assert!(matches!(owner(&spec(1).cluster), SnapshotOwner::Uncertain(_)));
 }
 
 #[test]
@@ -142,29 +134,13 @@ fn one_cluster() {
 
 #[test]
 fn only_a_corrupt_alarm_is_refused() {
-    let alarm = |kind: &str| {
-        vec![Alarm {
-            member_id: 0,
-            kind: kind.into(),
-        }]
-    };
+    let alarm = |kind: &str| vec![Alarm { member_id: 0, kind: kind.into() }];
     let of_file = Guard::SnapshotUncorrupted { snapshot: file() };
-    let of_member = Guard::SnapshotUncorrupted {
-        snapshot: RestoredSnapshot::Member { host: host(2) },
-    };
+    let of_member =
+        Guard::SnapshotUncorrupted { snapshot: RestoredSnapshot::Member { host: host(2) } };
     for (kind, word) in [("NOSPACE", "holds"), ("CORRUPT", "violated")] {
-        expect(
-            &of_file,
-            &three(|v| snapshot(v).alarms = alarm(kind)),
-            word,
-            "CORRUPT",
-        );
-        expect(
-            &of_member,
-            &three(|v| status(v, 2).alarms = alarm(kind)),
-            word,
-            "CORRUPT",
-        );
+        expect(&of_file, &three(|v| snapshot(v).alarms = alarm(kind)), word, "CORRUPT");
+        expect(&of_member, &three(|v| status(v, 2).alarms = alarm(kind)), word, "CORRUPT");
     }
     expect(&of_member, &three(all_down), "unknown", "etcd2");
 }
@@ -186,12 +162,7 @@ fn a_snapshot_needs_room_below_every_quota() {
         snapshot(view).slack = 16 << 20;
     });
     expect(&guard, &copied, "holds", "1.0 MiB fit");
-    expect(
-        &guard,
-        &three(|view| view.snapshots.clear()),
-        "unknown",
-        "s.db",
-    );
+    expect(&guard, &three(|view| view.snapshots.clear()), "unknown", "s.db");
 }
 
 #[test]
@@ -199,51 +170,15 @@ fn this_machine_must_be_a_root_user_of_the_snapshot() {
     // The certificate's name, whether members accept it, the login, and the verdict.
     let table = [
         (Some("root"), true, None, "holds", "certificate"),
-        (
-            Some("root"),
-            true,
-            Some(("root", false)),
-            "holds",
-            "certificate",
-        ),
+        (Some("root"), true, Some(("root", false)), "holds", "certificate"),
         (Some("app"), true, Some(("root", true)), "holds", "logs in"),
         (None, false, Some(("root", true)), "holds", "logs in"),
         (None, false, None, "violated", "has no password"),
-        (
-            None,
-            false,
-            Some(("root", false)),
-            "violated",
-            "had another password",
-        ),
-        (
-            None,
-            false,
-            Some(("app", true)),
-            "violated",
-            "lacks the role `root`",
-        ),
-        (
-            None,
-            false,
-            Some(("ops", false)),
-            "violated",
-            "isn't a user",
-        ),
-        (
-            Some("ops"),
-            true,
-            None,
-            "violated",
-            "`ops`, who isn't a user",
-        ),
-        (
-            Some("app"),
-            true,
-            None,
-            "violated",
-            "`app`, who lacks the role",
-        ),
+        (None, false, Some(("root", false)), "violated", "had another password"),
+        (None, false, Some(("app", true)), "violated", "lacks the role `root`"),
+        (None, false, Some(("ops", false)), "violated", "isn't a user"),
+        (Some("ops"), true, None, "violated", "`ops`, who isn't a user"),
+        (Some("app"), true, None, "violated", "`app`, who lacks the role"),
         (Some("root"), false, None, "violated", "`client-cert-auth`"),
     ];
     for (name, accepts_certificates, login, word, text) in table {
@@ -257,10 +192,8 @@ fn this_machine_must_be_a_root_user_of_the_snapshot() {
         snapshot(&mut view).users = Some(SnapshotUsers {
             is_root: BTreeMap::from([("root".into(), true), ("app".into(), false)]),
             is_partial: false,
-            login: login.map(|(user, password_fits)| CheckedLogin {
-                user: user.into(),
-                password_fits,
-            }),
+            login: login
+                .map(|(user, password_fits)| CheckedLogin { user: user.into(), password_fits }),
         });
         expect(&guard, &view, word, text);
     }

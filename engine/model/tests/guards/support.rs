@@ -41,10 +41,7 @@ pub fn healthy_cluster(n: usize) -> View {
             is_learner: false,
         })
         .collect();
-    let mut view = View {
-        now: 1_000_000,
-        ..View::default()
-    };
+    let mut view = View { now: 1_000_000, ..View::default() };
     for i in 1..=n {
         let status = MemberStatus {
             cluster_id: CLUSTER,
@@ -53,17 +50,11 @@ pub fn healthy_cluster(n: usize) -> View {
             leader: 1,
             revision: 10,
             members: Some(listed.clone()),
-            hash: Some(HashKv {
-                hash: 7,
-                revision: 10,
-                compact_revision: -1,
-            }),
+            hash: Some(HashKv { hash: 7, revision: 10, compact_revision: -1 }),
             certificate_not_after: Some(1_000_000 + 90 * 86_400),
             ..MemberStatus::default()
         };
-        view.cluster
-            .members
-            .insert(host(i), MemberProbe::Serving(Box::new(status)));
+        view.cluster.members.insert(host(i), MemberProbe::Serving(Box::new(status)));
         view.hosts.insert(host(i), Ok(running(i)));
         view.specs.insert(host(i), spec(i));
     }
@@ -82,10 +73,7 @@ pub fn snapshot() -> SnapshotFacts {
 }
 
 pub fn running(i: usize) -> HostFacts {
-    let listener = Some(Listener {
-        command: "etcd".into(),
-        pid: 100,
-    });
+    let listener = Some(Listener { command: "etcd".into(), pid: 100 });
     HostFacts {
         user: "root".into(),
         has_systemd: true,
@@ -101,11 +89,7 @@ pub fn running(i: usize) -> HostFacts {
         ports: BTreeMap::from([(2379, listener.clone()), (2380, listener)]),
         disks: BTreeMap::from([(
             DATA.into(),
-            DiskFacts {
-                available: 1 << 30,
-                total: 1 << 31,
-                mount: "/".into(),
-            },
+            DiskFacts { available: 1 << 30, total: 1 << 31, mount: "/".into() },
         )]),
         data_dirs: BTreeMap::from([(
             DATA.into(),
@@ -149,10 +133,7 @@ pub fn tool(name: &str) -> Tool {
 pub fn stop(view: &mut View, n: usize) {
     let facts = facts(view, n);
     facts.services.get_mut("etcd").unwrap().active = "inactive".into();
-    facts
-        .ports
-        .values_mut()
-        .for_each(|listener| *listener = None);
+    facts.ports.values_mut().for_each(|listener| *listener = None);
     facts.etcd_processes.clear();
     silence(view, n, SilentCause::Down);
 }
@@ -160,31 +141,17 @@ pub fn stop(view: &mut View, n: usize) {
 /// etcd is stopped, and its data is gone.
 pub fn wipe(view: &mut View, n: usize) {
     stop(view, n);
-    facts(view, n)
-        .data_dirs
-        .insert(DATA.into(), DataDirFacts::default());
+    facts(view, n).data_dirs.insert(DATA.into(), DataDirFacts::default());
 }
 
 pub fn silence(view: &mut View, n: usize, cause: SilentCause) {
-    view.cluster.members.insert(
-        host(n),
-        MemberProbe::Silent {
-            cause,
-            detail: "gone".into(),
-        },
-    );
+    view.cluster.members.insert(host(n), MemberProbe::Silent { cause, detail: "gone".into() });
 }
 
 /// The host is unreachable, and so is its member.
 pub fn cut_off(view: &mut View, n: usize) {
     let detail = "no route to host".to_owned();
-    view.hosts.insert(
-        host(n),
-        Err(HostError::Unreachable {
-            host: host(n),
-            detail,
-        }),
-    );
+    view.hosts.insert(host(n), Err(HostError::Unreachable { host: host(n), detail }));
     silence(view, n, SilentCause::HostUnreachable);
 }
 
@@ -255,11 +222,7 @@ pub fn database(keys: &str) -> StoredDatabase {
 
 pub fn log(keys: &str, last_term: u64, commit_index: u64) -> StoredLog {
     let entries = || (1..).zip(keys.bytes());
-    let write = |(index, key): (u64, u8)| LoggedWrite {
-        index,
-        term: 2,
-        request: key.into(),
-    };
+    let write = |(index, key): (u64, u8)| LoggedWrite { index, term: 2, request: key.into() };
     StoredLog {
         last_index: keys.len() as u64,
         last_term,
@@ -271,11 +234,7 @@ pub fn log(keys: &str, last_term: u64, commit_index: u64) -> StoredLog {
 }
 
 pub fn disk(database: StoredDatabase, log: Option<StoredLog>) -> StoredData {
-    StoredData {
-        database: Some(Ok(database)),
-        log,
-        ..StoredData::default()
-    }
+    StoredData { database: Some(Ok(database)), log, ..StoredData::default() }
 }
 
 pub fn listed_members(numbers: &[u64]) -> Vec<Member> {
@@ -288,10 +247,7 @@ pub fn stop_with(view: &mut View, n: usize, listed: &[u64], keys: &str) {
     stop(view, n);
     let stored = StoredData {
         database: Some(Ok(database(keys))),
-        log: Some(StoredLog {
-            cluster_id: CLUSTER,
-            ..log(keys, 2, keys.len() as u64)
-        }),
+        log: Some(StoredLog { cluster_id: CLUSTER, ..log(keys, 2, keys.len() as u64) }),
         members: listed_members(listed),
         ..StoredData::default()
     };

@@ -236,12 +236,7 @@ const OUTAGES: &[State] = &[
 ];
 
 fn replace_file(view: &mut View, ours: bool, edited: bool) {
-    let found = FileFacts {
-        kind: FileKind::File,
-        ours,
-        edited,
-        ..FileFacts::default()
-    };
+    let found = FileFacts { kind: FileKind::File, ours, edited, ..FileFacts::default() };
     facts(view, 3).files.insert("/etc/etcd.env".into(), found);
 }
 
@@ -379,16 +374,8 @@ fn a_predicted_verdict_says_so() {
     let planned = |verdict: &Verdict| PlannedVerdict::observed(verdict.clone());
     let cases = [
         (planned(&holds), None, false),
-        (
-            planned(&violated).predicted(),
-            Some("the condition is false"),
-            false,
-        ),
-        (
-            planned(&holds).expected(),
-            Some("the condition is true"),
-            false,
-        ),
+        (planned(&violated).predicted(), Some("the condition is false"), false),
+        (planned(&holds).expected(), Some("the condition is true"), false),
         (planned(&violated).expected(), None, true),
     ];
     for (verdict, prediction, is_later) in cases {
@@ -400,23 +387,14 @@ fn a_predicted_verdict_says_so() {
 
     // What a host has said decides nothing, whatever its words.
     assert!(!planned(&Verdict::unknown("decided during the run")).is_checked_later());
-    assert_eq!(
-        (holds.negate().holds(), violated.negate().holds()),
-        (false, true)
-    );
+    assert_eq!((holds.negate().holds(), violated.negate().holds()), (false, true));
     let long = Verdict::unknown("first\nsecond\nthird");
-    assert_eq!(
-        (long.headline(), long.table()),
-        ("first", Some("second\nthird"))
-    );
+    assert_eq!((long.headline(), long.table()), ("first", Some("second\nthird")));
 }
 
 #[test]
 fn a_batch_only_changes_guards_about_its_hosts() {
-    let guard = |stopping| Guard::QuorumSafe {
-        members: all(3),
-        stopping,
-    };
+    let guard = |stopping| Guard::QuorumSafe { members: all(3), stopping };
     assert_eq!(guard(all(1)).for_batch(&all(2)), guard(all(2)));
     assert_eq!(guard(all(1)).for_batch(&[host(4)]), guard(all(1)));
 }

@@ -64,12 +64,9 @@ fn minor_versions_that_are_not_known_are_refused() {
 
 #[test]
 fn upgrades_go_one_minor_version_at_a_time_from_a_recent_patch() {
-    for (from, to) in [
-        ("3.4.23", "3.5.36"),
-        ("3.5.16", "3.5.36"),
-        ("3.5.32", "3.6.17"),
-        ("3.6.11", "3.7.4"),
-    ] {
+    for (from, to) in
+        [("3.4.23", "3.5.36"), ("3.5.16", "3.5.36"), ("3.5.32", "3.6.17"), ("3.6.11", "3.7.4")]
+    {
         let verdict = upgrade(&running(from), to);
         assert_eq!(verdict.text(), format!("{from} -> {to}"));
         assert!(verdict.holds());
@@ -175,10 +172,7 @@ fn next_minor_version_waits_for_the_last_upgrade_or_downgrade() {
     for status in statuses(&mut view) {
         status.storage_version = Some("3.5.0".to_owned());
     }
-    assert_refused(
-        &upgrade(&view, "3.7.4"),
-        &["still converting data", "version 3.5.0"],
-    );
+    assert_refused(&upgrade(&view, "3.7.4"), &["still converting data", "version 3.5.0"]);
     for status in statuses(&mut view) {
         status.storage_version = Some("3.6.0".to_owned());
     }
@@ -233,17 +227,12 @@ fn only_settings_that_the_upgrade_keeps_count() {
     let upgrade_with = |source: &str, extra: &[(String, String)]| {
         let mut view = running("3.5.36");
         view.specs.get_mut(&host(1)).unwrap().extra = extra.to_vec();
-        let variables = [
-            ("ETCD_ENABLE_V2", "true"),
-            ("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "true"),
-        ];
+        let variables =
+            [("ETCD_ENABLE_V2", "true"), ("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "true")];
         let settings = Settings::from_variables(variables, source);
         let facts = view.hosts.get_mut(&host(1)).unwrap().as_mut().unwrap();
         let service = facts.services.get_mut("etcd").unwrap();
-        service.next_start = Some(NextStart {
-            settings,
-            ..NextStart::default()
-        });
+        service.next_start = Some(NextStart { settings, ..NextStart::default() });
         upgrade(&view, "3.6.17")
     };
     let parts = ["`enable-v2` in /etc/default/etcd:3"];
@@ -278,12 +267,7 @@ fn installed_version_must_not_damage_data() {
     };
     assert_refused(&check(&view), &["3.6.2", "use 3.6.17"]);
     view.specs.get_mut(&host(1)).unwrap().install = Install::Package { version: None };
-    view.hosts
-        .get_mut(&host(1))
-        .unwrap()
-        .as_mut()
-        .unwrap()
-        .tools = Vec::new();
+    view.hosts.get_mut(&host(1)).unwrap().as_mut().unwrap().tools = Vec::new();
     assert!(matches!(check(&view), Verdict::Unknown { .. }));
 }
 

@@ -11,10 +11,7 @@ const GUIDE: &str = include_str!("../../../../docs/guides/cron-jobs.md");
 fn the_alert_fires_unless_the_job_has_succeeded_recently() {
     let (_, rest) = GUIDE.split_once("```yaml").unwrap();
     let (rule, _) = rest.split_once("```").unwrap();
-    let rules = format!(
-        "groups:\n- name: job\n  rules:{}",
-        rule.replace('\n', "\n  ")
-    );
+    let rules = format!("groups:\n- name: job\n  rules:{}", rule.replace('\n', "\n  "));
 
     let case = |job: &str, at: &str, alerts: usize| {
         let labels = format!(r#"namespace="kube-system", cronjob="{job}""#);

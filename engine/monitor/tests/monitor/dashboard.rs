@@ -19,13 +19,8 @@ fn panels() -> Vec<Value> {
 /// The PromQL expressions of all panels.
 pub fn queries() -> Vec<String> {
     let panels = panels();
-    let targets = panels
-        .iter()
-        .filter_map(|panel| panel["targets"].as_array());
-    targets
-        .flatten()
-        .map(|target| target["expr"].as_str().unwrap().to_owned())
-        .collect()
+    let targets = panels.iter().filter_map(|panel| panel["targets"].as_array());
+    targets.flatten().map(|target| target["expr"].as_str().unwrap().to_owned()).collect()
 }
 
 #[test]
@@ -41,10 +36,7 @@ fn panels_have_required_fields() {
     for panel in panels() {
         let title = panel["title"].as_str().unwrap();
         assert!(!title.is_empty());
-        assert!(
-            ids.insert(panel["id"].as_u64().unwrap()),
-            "{title}: duplicate id"
-        );
+        assert!(ids.insert(panel["id"].as_u64().unwrap()), "{title}: duplicate id");
         let kind = panel["type"].as_str().unwrap();
         assert!(["row", "stat", "timeseries"].contains(&kind), "{kind}");
         let targets = panel["targets"].as_array();
@@ -59,10 +51,7 @@ fn panels_have_required_fields() {
                 panel["datasource"],
                 json!({ "type": "prometheus", "uid": "${datasource}" })
             );
-            assert!(
-                panel["fieldConfig"]["defaults"]["unit"].is_string(),
-                "{title}"
-            );
+            assert!(panel["fieldConfig"]["defaults"]["unit"].is_string(), "{title}");
             for change in panel["fieldConfig"]["overrides"].as_array().unwrap() {
                 assert_eq!(change["matcher"]["id"], "byFrameRefID");
                 let query = change["matcher"]["options"].as_str().unwrap();
@@ -109,10 +98,7 @@ fn declares_and_uses_its_variables() {
     let mut seen = HashSet::new();
     for found in used.captures_iter(&board.to_string()) {
         let name = found[1].to_owned();
-        assert!(
-            names.contains(&name.as_str()) || name == "__rate_interval",
-            "{name}"
-        );
+        assert!(names.contains(&name.as_str()) || name == "__rate_interval", "{name}");
         seen.insert(name);
     }
     assert!(names.iter().all(|name| seen.contains(*name)), "{seen:?}");
@@ -181,8 +167,5 @@ fn queries_are_valid_promql() {
     let text = json!({ "groups": [{ "name": "panels", "rules": rules }] }).to_string();
     std::fs::write(dir.path().join("panels.yml"), text).unwrap();
     let output = promtool(dir.path(), &["check", "rules", "panels.yml"]);
-    assert!(
-        output.contains(&format!("{} rules found", queries().len())),
-        "{output}"
-    );
+    assert!(output.contains(&format!("{} rules found", queries().len())), "{output}");
 }

@@ -5,10 +5,7 @@ use runbook_monitor::{DASHBOARD, MonitorError, MonitoringSpec, RULES, generate, 
 use crate::support::{files, member, monitoring, promtool, text, three_members, write};
 
 fn for_kube_etcd() -> MonitoringSpec {
-    MonitoringSpec {
-        job: Some("kube-etcd".to_owned()),
-        ..monitoring(three_members())
-    }
+    MonitoringSpec { job: Some("kube-etcd".to_owned()), ..monitoring(three_members()) }
 }
 
 const MEMBER_DOWN: &str = r#"
@@ -58,11 +55,6 @@ fn nothing_relies_on_labels_that_the_job_lacks() {
 #[test]
 fn one_job_is_refused_for_two_clusters() {
     let mut spec = for_kube_etcd();
-    spec.groups[0]
-        .1
-        .push(member("events1", "events", "192.0.2.21"));
-    assert!(matches!(
-        generate(&spec),
-        Err(MonitorError::SharedJob { .. })
-    ));
+    spec.groups[0].1.push(member("events1", "events", "192.0.2.21"));
+    assert!(matches!(generate(&spec), Err(MonitorError::SharedJob { .. })));
 }

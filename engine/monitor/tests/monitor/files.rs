@@ -52,37 +52,22 @@ fn separates_clusters() {
     assert_eq!(jobs.len(), 3);
     assert_eq!(jobs[2]["job_name"], "runbook-status");
     assert_eq!(jobs[1]["job_name"], "etcd-events");
-    assert_eq!(
-        jobs[1]["static_configs"][0]["targets"],
-        json!(["[2001:db8::1]:2379"])
-    );
-    assert_eq!(
-        jobs[1]["tls_config"]["key_file"],
-        "/etc/prometheus/etcd-events-client.key"
-    );
+    assert_eq!(jobs[1]["static_configs"][0]["targets"], json!(["[2001:db8::1]:2379"]));
+    assert_eq!(jobs[1]["tls_config"]["key_file"], "/etc/prometheus/etcd-events-client.key");
     let rules = parse(&text(&all, RULES));
     let status = &rules["groups"][1]["rules"][1]["annotations"]["runbook_command"];
     assert_eq!(status, "runbook status -i prod.inv --group events");
     let certificates = command(&rules["groups"][1], "EtcdCertificateExpires");
-    assert_eq!(
-        certificates,
-        "runbook exec rotate-certs.etcdrb -i prod.inv --group events -C"
-    );
+    assert_eq!(certificates, "runbook exec rotate-certs.etcdrb -i prod.inv --group events -C");
     let certificates = command(&rules["groups"][0], "EtcdCertificateExpires");
-    assert_eq!(
-        certificates,
-        "runbook exec rotate-certs.etcdrb -i prod.inv -C"
-    );
+    assert_eq!(certificates, "runbook exec rotate-certs.etcdrb -i prod.inv -C");
     // Two members can't share a name: it is their label.
     all.groups = vec![
         ("a".into(), vec![member("h1", "x", "h1")]),
         ("b".into(), vec![member("h2", "x", "h2")]),
     ];
     all.groups[1].1[0].name = "h1".into();
-    assert!(matches!(
-        generate(&all),
-        Err(MonitorError::SameMember { .. })
-    ));
+    assert!(matches!(generate(&all), Err(MonitorError::SameMember { .. })));
 }
 
 fn command<'a>(group: &'a Value, alert: &str) -> &'a str {
@@ -114,10 +99,7 @@ fn scrapes_reachable_metrics_listeners() {
     };
     for (urls, target) in [
         ("http://0.0.0.0:2381", "192.0.2.11:2381"),
-        (
-            "http://127.0.0.1:2381, http://192.0.2.77:9000/",
-            "192.0.2.77:9000",
-        ),
+        ("http://127.0.0.1:2381, http://192.0.2.77:9000/", "192.0.2.77:9000"),
         ("http://[::]:2381", "192.0.2.11:2381"),
         ("http://metrics.example:2381", "metrics.example:2381"),
     ] {
@@ -130,22 +112,10 @@ fn scrapes_reachable_metrics_listeners() {
         assert!(notes.is_empty());
     }
     let (job, notes) = with("http://localhost:2381").unwrap();
-    assert_eq!(
-        job["static_configs"][0]["targets"],
-        json!(["192.0.2.11:2379"])
-    );
+    assert_eq!(job["static_configs"][0]["targets"], json!(["192.0.2.11:2379"]));
     assert!(matches!(&notes[..], [Note::MetricsOnLoopback { .. }]));
-    for bad in [
-        "2381",
-        "http://",
-        "http://a b:1",
-        "http://h:99999",
-        "unix://x:1",
-    ] {
-        assert!(
-            matches!(with(bad), Err(MonitorError::MetricsUrl { .. })),
-            "{bad}"
-        );
+    for bad in ["2381", "http://", "http://a b:1", "http://h:99999", "unix://x:1"] {
+        assert!(matches!(with(bad), Err(MonitorError::MetricsUrl { .. })), "{bad}");
     }
 }
 
@@ -162,10 +132,7 @@ fn plain_http_needs_no_certificates() {
 
 #[test]
 fn refuses_groups_without_members() {
-    assert!(matches!(
-        generate(&monitoring(Vec::new())),
-        Err(MonitorError::NoMembers)
-    ));
+    assert!(matches!(generate(&monitoring(Vec::new())), Err(MonitorError::NoMembers)));
 }
 
 #[test]
@@ -218,26 +185,14 @@ fn escapes_hostile_values() {
         let job = &config["scrape_configs"][0];
         assert_eq!(job["tls_config"]["ca_file"], word);
         assert_eq!(job["static_configs"][0]["labels"]["cluster"], word);
-        assert_eq!(
-            job["static_configs"][0]["labels"]["member"],
-            format!("{word}0")
-        );
+        assert_eq!(job["static_configs"][0]["labels"]["member"], format!("{word}0"));
         let dir = tempfile::tempdir().unwrap();
         write(&all, dir.path());
         promtool(dir.path(), &["check", "rules", RULES]);
-        promtool(
-            dir.path(),
-            &["check", "config", "--syntax-only", PROMETHEUS],
-        );
+        promtool(dir.path(), &["check", "config", "--syntax-only", PROMETHEUS]);
         // Prometheus reads the same values.
         let job = job["job_name"].as_str().unwrap();
-        let arguments = [
-            "check",
-            "service-discovery",
-            "--timeout=300ms",
-            PROMETHEUS,
-            job,
-        ];
+        let arguments = ["check", "service-discovery", "--timeout=300ms", PROMETHEUS, job];
         let found: Value = serde_json::from_str(&promtool(dir.path(), &arguments)).unwrap();
         let found = found.as_array().unwrap();
         assert_eq!(found.len(), 3, "{word}");
@@ -245,12 +200,7 @@ fn escapes_hostile_values() {
             // Prometheus drops empty labels.
             let cluster = target["labels"]["cluster"].as_str().unwrap_or_default();
             assert_eq!(cluster, word);
-            assert!(
-                target["labels"]["member"]
-                    .as_str()
-                    .unwrap()
-                    .starts_with(word)
-            );
+            assert!(target["labels"]["member"].as_str().unwrap().starts_with(word));
         }
     }
 }
@@ -303,10 +253,7 @@ fn a_second_run_keeps_what_was_added_by_hand() {
     jobs[1]["static_configs"][0]["targets"][0] = "control:9100".into();
     jobs.push(serde_json::json!({"job_name": "app", "static_configs": [{"targets": ["app:80"]}]}));
     config["alerting"] = serde_json::json!({"alertmanagers": []});
-    config["rule_files"]
-        .as_array_mut()
-        .unwrap()
-        .push("app.yml".into());
+    config["rule_files"].as_array_mut().unwrap().push("app.yml".into());
 
     spec.current_config = config.clone();
     assert_eq!(parse(&text(&spec, PROMETHEUS)), config);

@@ -88,8 +88,7 @@ fn etcd_counts_refused_writes_and_reports_disabled_quota_as_negative() {
         full.wait_for(0, "/metrics", |body| body.lines().any(counts_refusals));
         let unlimited = start("-1");
         unlimited.wait_for(0, "/metrics", |body| {
-            body.lines()
-                .any(|l| l == "etcd_server_quota_backend_bytes -1")
+            body.lines().any(|l| l == "etcd_server_quota_backend_bytes -1")
         });
     }
 }
@@ -106,9 +105,7 @@ impl Drop for Prometheus {
 
 fn get(address: &str, port: u16, path: &str) -> Option<Value> {
     let mut stream = TcpStream::connect((address, port)).ok()?;
-    stream
-        .set_read_timeout(Some(Duration::from_secs(10)))
-        .ok()?;
+    stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
     write!(stream, "GET {path} HTTP/1.0\r\nHost: prometheus\r\n\r\n").ok()?;
     let mut text = String::new();
     stream.read_to_string(&mut text).ok()?;
@@ -150,11 +147,7 @@ fn prometheus_scrapes_members_over_tls_and_evaluates_every_rule() {
             current_config: serde_json::Value::Null,
             groups: vec![("etcd".to_owned(), cluster.specs())],
             inventory_flags: " -i prod.inv".to_owned(),
-            tls: TlsFiles {
-                ca: pki("ca.crt"),
-                cert: pki("client.crt"),
-                key: pki("client.key"),
-            },
+            tls: TlsFiles { ca: pki("ca.crt"), cert: pki("client.crt"), key: pki("client.key") },
             interval_ms: 500,
             job: None,
         };
@@ -180,10 +173,7 @@ fn prometheus_scrapes_members_over_tls_and_evaluates_every_rule() {
             let active = v["data"]["activeTargets"].as_array();
             active.is_some_and(|a| a.len() == 3 && a.iter().all(|t| t["health"] == "up"))
         });
-        assert_eq!(
-            targets["data"]["activeTargets"][0]["labels"]["cluster"],
-            "test"
-        );
+        assert_eq!(targets["data"]["activeTargets"][0]["labels"]["cluster"], "test");
         let evaluated = |v: &Value| {
             let rules = v["data"]["groups"][0]["rules"].as_array();
             rules.is_some_and(|all| {

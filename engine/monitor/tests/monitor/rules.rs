@@ -140,11 +140,8 @@ fn run_promtool_tests(tests: &[Value]) {
 #[test]
 fn alerts_fire() {
     let test = |case: &AlertCase| {
-        let counts = [
-            (case.quiet_at, 0),
-            (case.fires_at, case.count),
-            (case.fires_at + 10, case.count),
-        ];
+        let counts =
+            [(case.quiet_at, 0), (case.fires_at, case.count), (case.fires_at + 10, case.count)];
         count_test(&case.firing, &case.firing_count(""), &counts)
     };
     run_promtool_tests(&alert_cases().cases.iter().map(test).collect::<Vec<_>>());
@@ -222,10 +219,8 @@ fn status_metrics_in_alerts_and_dashboard_exist() {
     let metrics: HashSet<_> = Metric::ALL.iter().map(|m| m.name().to_owned()).collect();
     let alerts: Vec<_> = ALERTS.iter().map(|a| a.expr.to_owned()).collect();
     for expressions in [alerts, queries()] {
-        let used: HashSet<_> = expressions
-            .iter()
-            .flat_map(|expr| status_metric_names(expr))
-            .collect();
+        let used: HashSet<_> =
+            expressions.iter().flat_map(|expr| status_metric_names(expr)).collect();
         assert!(used.len() >= 3, "{used:?}");
         assert!(used.is_subset(&metrics), "{used:?}");
     }
@@ -255,23 +250,14 @@ fn rules_name_runbook_and_command() {
             None if rule["alert"] == "EtcdExcessiveDatabaseGrowth" => {
                 assert_eq!(command, "runbook keys top -i prod.inv --from=live");
             }
-            None => assert_eq!(
-                command.trim_end_matches(" --deep"),
-                "runbook status -i prod.inv"
-            ),
+            None => assert_eq!(command.trim_end_matches(" --deep"), "runbook status -i prod.inv"),
             Some("repair") => {
                 assert_eq!(command, "runbook status -i prod.inv");
-                assert_eq!(
-                    annotations["repair_command"],
-                    "runbook repair -i prod.inv -C"
-                );
+                assert_eq!(annotations["repair_command"], "runbook repair -i prod.inv -C");
             }
             Some(name) => {
                 let start = format!("runbook exec {name} -i prod.inv");
-                assert!(
-                    command.starts_with(&start) && command.ends_with(" -C"),
-                    "{command}"
-                );
+                assert!(command.starts_with(&start) && command.ends_with(" -C"), "{command}");
                 named.insert(name.to_owned());
             }
         }
@@ -284,19 +270,14 @@ fn rules_name_runbook_and_command() {
 
 #[test]
 fn documentation_lists_every_alert() {
-    let guide = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/reference/alerts.md"
-    );
+    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/alerts.md");
     let guide = std::fs::read_to_string(guide).unwrap();
     let table = guide.split("| alert | when | answer |").nth(1).unwrap();
     let rows = table.lines().skip(2).take_while(|l| l.starts_with('|'));
     let documented: Vec<_> = rows
         .map(|row| {
-            let cells: Vec<_> = row
-                .split('|')
-                .map(|c| c.trim().trim_matches('`').to_owned())
-                .collect();
+            let cells: Vec<_> =
+                row.split('|').map(|c| c.trim().trim_matches('`').to_owned()).collect();
             (cells[1].clone(), cells[3].clone())
         })
         .collect();
@@ -308,9 +289,7 @@ fn documentation_lists_every_alert() {
         Remediation::Exec(runbook) => runbook.name().to_owned(),
         Remediation::Repair => "runbook status`, then `runbook repair".to_owned(),
     };
-    let alerts: Vec<_> = ALERTS
-        .iter()
-        .map(|a| (a.name.to_owned(), command(a.remediation)))
-        .collect();
+    let alerts: Vec<_> =
+        ALERTS.iter().map(|a| (a.name.to_owned(), command(a.remediation))).collect();
     assert_eq!(documented, alerts);
 }

@@ -42,10 +42,7 @@ fn listed(id: u64) -> Member {
 
 /// A view in which all members serve, with each status changed by `change`.
 fn serving_view(specs: Vec<MemberSpec>, change: impl Fn(u64, &mut MemberStatus)) -> View {
-    let mut view = View {
-        now: NOW,
-        ..View::default()
-    };
+    let mut view = View { now: NOW, ..View::default() };
     for (id, spec) in (1..).zip(specs) {
         let mut status = serving(id);
         change(id, &mut status);
@@ -92,11 +89,7 @@ fn issue_certificates(
     let layout = Layout::new(dir);
     let facts = |spec: &MemberSpec| {
         let (server, peer) = (layout.server(&spec.name).cert, layout.peer(&spec.name).cert);
-        let files: Vec<_> = spec
-            .certificate_files()
-            .into_iter()
-            .map(|(_, path)| path)
-            .collect();
+        let files: Vec<_> = spec.certificate_files().into_iter().map(|(_, path)| path).collect();
         let texts = [server, peer, layout.ca().cert];
         let texts = texts.map(|path| std::fs::read_to_string(path).unwrap());
         let facts = HostFacts {
@@ -145,10 +138,7 @@ fn reports_healthy_cluster() {
         ],
     );
     assert_eq!(text.matches("quota_bytes{").count(), 1);
-    assert!(
-        !text.contains("certificate=\"peer\""),
-        "its expiry is unknown"
-    );
+    assert!(!text.contains("certificate=\"peer\""), "its expiry is unknown");
 }
 
 /// No connection to a member succeeds once its certificate has expired, but the alert must stay.
@@ -191,10 +181,7 @@ fn reads_certificates_of_silent_members_from_files() {
         // The served certificate takes precedence over the file.
         expiry(two, "server", NOW + 90 * DAY),
         expiry("", "client", NOW + 20 * DAY),
-        format!(
-            "runbook_etcd_backup_timestamp_seconds{{cluster=\"etcd\"}} {}",
-            NOW - DAY
-        ),
+        format!("runbook_etcd_backup_timestamp_seconds{{cluster=\"etcd\"}} {}", NOW - DAY),
         "runbook_etcd_backup_failed{cluster=\"etcd\"} 1".to_owned(),
         "runbook_etcd_backup_proven_timestamp_seconds{cluster=\"etcd\"} 1000".to_owned(),
         "runbook_etcd_restore_estimate_seconds{cluster=\"etcd\"} 3".to_owned(),
@@ -237,18 +224,11 @@ fn reports_the_ca_that_issued_the_certificates() {
 #[runbook_test::needs(tools)]
 #[test]
 fn reports_alarms_by_the_member_that_raised_them() {
-    let alarm = |member_id, kind: &str| Alarm {
-        member_id,
-        kind: kind.to_owned(),
-    };
+    let alarm = |member_id, kind: &str| Alarm { member_id, kind: kind.to_owned() };
     // Every member reports all alarms. The third member is down, and one alarm is of an unlisted
     // member.
     let mut view = serving_view(three_members(), |_, status| {
-        status.alarms = vec![
-            alarm(2, "NOSPACE"),
-            alarm(3, "CORRUPT"),
-            alarm(0xabc, "NOSPACE"),
-        ];
+        status.alarms = vec![alarm(2, "NOSPACE"), alarm(3, "CORRUPT"), alarm(0xabc, "NOSPACE")];
     });
     silence(&mut view, "etcd3");
     let text = metrics(&view);
@@ -320,23 +300,16 @@ fn separates_clusters() {
 #[runbook_test::needs(tools)]
 #[test]
 fn escapes_hostile_names() {
-    for word in [
-        "a\"} 1\nup 1 #",
-        "b\\\"c\\n\\",
-        "\u{1b}[31m\r\u{85}\u{2028}é日本",
-        "",
-        "{{ .Value }}",
-    ] {
+    for word in
+        ["a\"} 1\nup 1 #", "b\\\"c\\n\\", "\u{1b}[31m\r\u{85}\u{2028}é日本", "", "{{ .Value }}"]
+    {
         let mut specs = three_members();
         for (n, spec) in specs.iter_mut().enumerate() {
             spec.cluster = word.to_owned();
             spec.name = format!("{word}{n}");
         }
         let hostile = |_, status: &mut MemberStatus| {
-            status.alarms = vec![Alarm {
-                member_id: 1,
-                kind: word.to_owned(),
-            }];
+            status.alarms = vec![Alarm { member_id: 1, kind: word.to_owned() }];
         };
         let text = metrics(&serving_view(specs, hostile));
         promtool_check_metrics(&text);

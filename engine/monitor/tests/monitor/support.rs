@@ -38,9 +38,7 @@ pub fn member(name: &str, cluster: &str, address: &str) -> MemberSpec {
 
 /// Three members of a cluster `etcd`.
 pub fn three_members() -> Vec<MemberSpec> {
-    (1..=3)
-        .map(|n| member(&format!("etcd{n}"), "etcd", &format!("192.0.2.1{n}")))
-        .collect()
+    (1..=3).map(|n| member(&format!("etcd{n}"), "etcd", &format!("192.0.2.1{n}"))).collect()
 }
 
 pub fn monitoring(members: Vec<MemberSpec>) -> MonitoringSpec {
@@ -104,10 +102,7 @@ pub fn promtool_check_metrics(text: &str) {
     drop(stdin);
     let out = promtool.wait_with_output().unwrap();
     let output = String::from_utf8_lossy(&[out.stdout, out.stderr].concat()).into_owned();
-    assert!(
-        out.status.success() && output.is_empty(),
-        "{output}\n{text}"
-    );
+    assert!(out.status.success() && output.is_empty(), "{output}\n{text}");
 }
 
 /// The names of etcd's metrics in an expression.
@@ -124,8 +119,5 @@ pub fn etcd_metric_names(expr: &str) -> Vec<String> {
 /// The names of `runbook status`'s metrics in an expression.
 pub fn status_metric_names(expr: &str) -> Vec<String> {
     let names = regex::Regex::new("runbook_etcd_[a-z_]+").unwrap();
-    names
-        .find_iter(expr)
-        .map(|m| m.as_str().to_owned())
-        .collect()
+    names.find_iter(expr).map(|m| m.as_str().to_owned()).collect()
 }

@@ -49,11 +49,7 @@ async fn confirm(
         context.inform(escape(&confirmation::explain(view, given, found)));
     }
     let confirmation = confirmation::confirm(view, given, found)?;
-    let listed: Vec<_> = confirmation
-        .entry
-        .iter()
-        .flat_map(Member::addresses)
-        .collect();
+    let listed: Vec<_> = confirmation.entry.iter().flat_map(Member::addresses).collect();
     let witness = found.iter().find(|host| view.facts(host).is_some());
     let is_own = match witness {
         _ if listed.iter().any(|address| address == given.host.as_str()) => true,
@@ -88,10 +84,7 @@ async fn leads_to(
         addresses.extend(resolve(name, witness, observed).await);
     }
     addresses.dedup();
-    if addresses
-        .iter()
-        .any(|address| address.to_string() == host.as_str())
-    {
+    if addresses.iter().any(|address| address.to_string() == host.as_str()) {
         return true;
     }
     for address in &addresses {
@@ -102,9 +95,7 @@ async fn leads_to(
             return there.is_same_machine(own);
         }
     }
-    addresses
-        .iter()
-        .any(|address| own.addresses.contains(address))
+    addresses.iter().any(|address| own.addresses.contains(address))
 }
 
 /// Another member's host has to resolve the name: on a clone, the original's name may mean the clone.
@@ -137,15 +128,7 @@ async fn facts_at(address: IpAddr, observed: &Observed, context: &Context) -> Op
     let request = observed.cluster.with_hosts([address]);
     let inventory = inventories::read(&request.inventory, context).ok()?;
     let hosts = inventory.hosts();
-    let cluster = Cluster::open(
-        Target::hosts(&inventory, hosts),
-        &request.connection,
-        context,
-    )
-    .ok()?;
-    cluster
-        .world
-        .probe(hosts.first()?, &ProbeRequest::default())
-        .await
-        .ok()
+    let cluster =
+        Cluster::open(Target::hosts(&inventory, hosts), &request.connection, context).ok()?;
+    cluster.world.probe(hosts.first()?, &ProbeRequest::default()).await.ok()
 }

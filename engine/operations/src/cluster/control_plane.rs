@@ -84,10 +84,7 @@ impl ControlPlane {
         }
 
         let warnings = unreachable.iter().map(|spec| {
-            format!(
-                "`{}` is unreachable, so it's unknown whether the job works there",
-                spec.host
-            )
+            format!("`{}` is unreachable, so it's unknown whether the job works there", spec.host)
         });
         let listed = view.member_list().unwrap_or_default().iter();
         let untried = listed.filter(|member| host_of(member, view).is_none()).map(|member| {
@@ -104,13 +101,7 @@ impl ControlPlane {
             roster: roster(&observed),
             secrets: HostSecrets::default(),
         };
-        Ok(Self {
-            layout,
-            file,
-            warnings: warnings.chain(untried).collect(),
-            members,
-            observed,
-        })
+        Ok(Self { layout, file, warnings: warnings.chain(untried).collect(), members, observed })
     }
 
     /// Finds the secrets for the backups, and checks every file that the job's pod will mount.
@@ -121,20 +112,13 @@ impl ControlPlane {
     ) -> Result<(), Failure> {
         let mut secrets = self.locate_secrets(settings, context)?;
         let tls = self.layout.tls.iter();
-        let mut required: BTreeSet<_> = tls
-            .flat_map(|tls| [tls.ca.clone(), tls.cert.clone(), tls.key.clone()])
-            .collect();
+        let mut required: BTreeSet<_> =
+            tls.flat_map(|tls| [tls.ca.clone(), tls.cert.clone(), tls.key.clone()]).collect();
         required.insert(MACHINE_ID.to_owned());
 
         let paths: BTreeSet<_> = required.iter().chain(secrets.paths()).collect();
-        let files = paths.iter().map(|path| FileQuery {
-            path: (*path).clone(),
-            content_limit: 0,
-        });
-        let request = ProbeRequest {
-            files: files.collect(),
-            ..ProbeRequest::default()
-        };
+        let files = paths.iter().map(|path| FileQuery { path: (*path).clone(), content_limit: 0 });
+        let request = ProbeRequest { files: files.collect(), ..ProbeRequest::default() };
         let view = self.probe(&request, context)?;
 
         let mut faults = BTreeMap::new();
@@ -153,8 +137,7 @@ impl ControlPlane {
         }
         for (path, fault) in &faults {
             if required.contains(path) {
-                self.warnings
-                    .push(escape(&format!("{fault}, so the job fails there")));
+                self.warnings.push(escape(&format!("{fault}, so the job fails there")));
             } else if secrets.encryption_config.as_ref() == Some(path) {
                 let why =
                     format!("{fault}, so the CronJob doesn't mount it until it is printed again");
@@ -181,10 +164,8 @@ impl ControlPlane {
         settings: SecretSettings,
         context: &Context,
     ) -> Result<HostSecrets, Failure> {
-        let request = ProbeRequest {
-            api_server: Some(API_SERVER.to_owned()),
-            ..ProbeRequest::default()
-        };
+        let request =
+            ProbeRequest { api_server: Some(API_SERVER.to_owned()), ..ProbeRequest::default() };
         let view = self.probe(&request, context)?;
 
         let mut all = HostSecrets::default();
@@ -222,11 +203,7 @@ impl ControlPlane {
             let omission = settings.kubernetes_keys.omission(BackupMaker::NodeJob);
             coverage.without_kubernetes_keys = Some(omission);
         }
-        let Some(path) = view
-            .hosts
-            .values()
-            .flatten()
-            .find_map(HostFacts::encryption_config)
+        let Some(path) = view.hosts.values().flatten().find_map(HostFacts::encryption_config)
         else {
             return Ok(coverage);
         };
@@ -236,10 +213,7 @@ impl ControlPlane {
         }
 
         let request = ProbeRequest {
-            files: vec![FileQuery {
-                path: path.clone(),
-                content_limit: KEY_FILE_LIMIT,
-            }],
+            files: vec![FileQuery { path: path.clone(), content_limit: KEY_FILE_LIMIT }],
             ..ProbeRequest::default()
         };
         let read = self.probe(&request, context)?;
@@ -253,16 +227,10 @@ impl ControlPlane {
     fn probe(&self, request: &ProbeRequest, context: &Context) -> Result<View, Failure> {
         let hosts = self.members.iter();
         let needs = Needs {
-            hosts: hosts
-                .map(|spec| (spec.host.clone(), request.clone()))
-                .collect(),
+            hosts: hosts.map(|spec| (spec.host.clone(), request.clone())).collect(),
             ..Needs::default()
         };
-        let Observed {
-            cluster,
-            view,
-            world,
-        } = &self.observed;
+        let Observed { cluster, view, world } = &self.observed;
         let forks = cluster.connection.forks;
         context.block_on(async { Ok(observe(world, &needs, &view.specs, forks).await) })
     }
@@ -308,11 +276,9 @@ fn layout_of(spec: &MemberSpec, view: &View) -> Result<NodeLayout, Failure> {
     let usual = client_certificates(settings).into_iter().next();
     let pair = named.or(usual.map(|files| (files.cert, files.key)));
     let tls = match pair {
-        Some((cert, key)) if spec.scheme == Scheme::Https => Some(ClientFiles {
-            ca: spec.pki_file("ca.crt"),
-            cert,
-            key,
-        }),
+        Some((cert, key)) if spec.scheme == Scheme::Https => {
+            Some(ClientFiles { ca: spec.pki_file("ca.crt"), cert, key })
+        }
         Some(_) | None => None,
     };
     Ok(NodeLayout {
@@ -411,14 +377,8 @@ mod tests {
     #[test]
     fn the_job_uses_a_loopback_address_only_if_etcd_listens_there() {
         let loopback = |urls: &str| loopback_among(urls.split(','), 2379);
-        assert_eq!(
-            loopback("https://10.0.0.1:2379,https://127.0.0.1:2379"),
-            Some("127.0.0.1")
-        );
+        assert_eq!(loopback("https://10.0.0.1:2379,https://127.0.0.1:2379"), Some("127.0.0.1"));
         assert_eq!(loopback("https://[::1]:2379"), Some("::1"));
-        assert_eq!(
-            loopback("https://10.0.0.1:2379,http://127.0.0.1:4001"),
-            None
-        );
+        assert_eq!(loopback("https://10.0.0.1:2379,http://127.0.0.1:4001"), None);
     }
 }

@@ -37,10 +37,7 @@ pub struct Discovery {
 
 impl Discovery {
     pub fn for_runbook(runbook: &CheckedRunbook) -> Self {
-        Self {
-            moves_peers: runbook_plan::moves_peers(runbook),
-            ..Self::default()
-        }
+        Self { moves_peers: runbook_plan::moves_peers(runbook), ..Self::default() }
     }
 
     /// Learns from a view of the hosts. Returns the members if there is something new about them,
@@ -74,11 +71,7 @@ impl Discovery {
             self.has_asked = offer_certificates(view, &mut members, world, context).await;
         }
         if members == view.specs || self.rounds == MAX_ROUNDS {
-            for warning in view
-                .unreadable_warning()
-                .into_iter()
-                .chain(pending_moves(view))
-            {
+            for warning in view.unreadable_warning().into_iter().chain(pending_moves(view)) {
                 context.warn_once(&warning);
             }
             return None;
@@ -122,14 +115,10 @@ async fn offer_certificates(
     context: &Context,
 ) -> bool {
     // With the certificate of the first host, the hosts that were found from it respond, too.
-    let borrows_one = members
-        .values()
-        .any(|spec| spec.client_cert.is_some() && !spec.is_declared(CLIENT_CERT));
+    let borrows_one =
+        members.values().any(|spec| spec.client_cert.is_some() && !spec.is_declared(CLIENT_CERT));
     let mut tasks = JoinSet::new();
-    for (host, spec) in members
-        .iter()
-        .filter(|(_, spec)| spec.client_cert.is_none())
-    {
+    for (host, spec) in members.iter().filter(|(_, spec)| spec.client_cert.is_none()) {
         let candidates = view.runtime(host).and_then(|runtime| match runtime {
             Runtime::Pod(pod) => Some(pod.client_certificates()),
             Runtime::Unit

@@ -24,9 +24,7 @@ pub fn gather_for_members(
     let mut asked = BTreeSet::new();
     // One host's facts can decide whose are needed next.
     loop {
-        let missing = members
-            .iter()
-            .flat_map(|host| inventory.missing_facts(host, group));
+        let missing = members.iter().flat_map(|host| inventory.missing_facts(host, group));
         let hosts: BTreeSet<_> = missing.filter(|host| asked.insert(host.clone())).collect();
         if !gather(inventory, &hosts, options, context)? {
             return Ok(());
@@ -52,10 +50,7 @@ pub fn gather(
             let world = world.clone();
             tasks.spawn(async move {
                 let request = ProbeRequest {
-                    programs: vec![Program {
-                        script: FACTS_PROGRAM.to_owned(),
-                        env: Vec::new(),
-                    }],
+                    programs: vec![Program { script: FACTS_PROGRAM.to_owned(), env: Vec::new() }],
                     ..ProbeRequest::default()
                 };
                 match world.probe(&host, &request).await.ok()?.programs.pop()? {

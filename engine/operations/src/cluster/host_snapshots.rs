@@ -36,10 +36,7 @@ pub(crate) async fn fetch(
         let inquiry = Inquiry::default();
         let observing = observe_members(&members, group, options, &mut inventory, inquiry, context);
         let (view, world) = Box::pin(observing).await?;
-        Box::pin(old_directory::fetch(
-            on_host, &host, &view, &world, keys, context,
-        ))
-        .await?;
+        Box::pin(old_directory::fetch(on_host, &host, &view, &world, keys, context)).await?;
     }
     world.fetch_snapshot(host, on_host, keys.clone()).await?;
     Ok(())
@@ -53,9 +50,7 @@ pub fn fetch_for_cluster(
     context: &Context,
 ) -> Result<(), Failure> {
     let inventory = inventories::read(&cluster.inventory, context)?;
-    let ClusterRequest {
-        group, connection, ..
-    } = cluster;
+    let ClusterRequest { group, connection, .. } = cluster;
     context.block_on(fetch(path, keys, &inventory, group, connection, context))
 }
 
@@ -70,17 +65,12 @@ fn find_host(
     }
     let overrides = inventories::overrides(options);
     let has_address = |host: &&HostName| {
-        inventory
-            .connection(host, &overrides)
-            .is_ok_and(|connection| connection.address == name)
+        inventory.connection(host, &overrides).is_ok_and(|connection| connection.address == name)
     };
     let at_address: Vec<_> = hosts.iter().filter(has_address).collect();
     let (problem, example) = match at_address[..] {
         [host] => return Ok(host.clone()),
-        [] => (
-            "the inventory has no host with the name or address",
-            hosts.first(),
-        ),
+        [] => ("the inventory has no host with the name or address", hosts.first()),
         [first, ..] => ("several hosts have the address", Some(first)),
     };
     let example = example.map_or("HOST", HostName::as_str);

@@ -23,16 +23,11 @@ pub fn use_running_urls(
     connection: &ConnectionOptions,
     context: &Context,
 ) {
-    let declared: BTreeMap<_, _> = specs
-        .iter()
-        .map(|spec| (spec.host.clone(), spec.clone()))
-        .collect();
+    let declared: BTreeMap<_, _> =
+        specs.iter().map(|spec| (spec.host.clone(), spec.clone())).collect();
     let hosts: Vec<_> = declared.keys().cloned().collect();
     let needs = Needs {
-        hosts: specs
-            .iter()
-            .map(|spec| (spec.host.clone(), member_probe(spec)))
-            .collect(),
+        hosts: specs.iter().map(|spec| (spec.host.clone(), member_probe(spec))).collect(),
         ..Needs::default()
     };
     let target = Target {
@@ -64,10 +59,7 @@ pub fn use_running_urls(
         };
         (spec.scheme, spec.client_port) = (found.scheme, found.client_port);
         // Prometheus couldn't use a member's loopback address.
-        if found
-            .address
-            .parse::<std::net::IpAddr>()
-            .is_ok_and(|address| !address.is_loopback())
+        if found.address.parse::<std::net::IpAddr>().is_ok_and(|address| !address.is_loopback())
             && spec.platform().has_own_host()
         {
             spec.address.clone_from(&found.address);
@@ -77,14 +69,9 @@ pub fn use_running_urls(
 
 /// The metrics URLs that only the host's configuration has, if Prometheus could reach one of them.
 fn unknown_metrics_urls<'a>(spec: &MemberSpec, view: &'a View) -> Option<&'a str> {
-    let urls = view
-        .installation_on_host(&spec.host)?
-        .current_settings()?
-        .get("listen-metrics-urls")?;
-    let is_declared = spec
-        .extra
-        .iter()
-        .any(|(name, _)| name == "ETCD_LISTEN_METRICS_URLS");
+    let urls =
+        view.installation_on_host(&spec.host)?.current_settings()?.get("listen-metrics-urls")?;
+    let is_declared = spec.extra.iter().any(|(name, _)| name == "ETCD_LISTEN_METRICS_URLS");
     let is_reachable = is_loopback(&spec.client_url()) || !urls.split(',').all(is_loopback);
     (!is_declared && is_reachable).then_some(urls)
 }

@@ -69,11 +69,7 @@ pub(crate) fn choose(
         } else {
             Some(own_member(status, &job.machine, &known, is_local)?)
         };
-        Some(Candidate {
-            spec,
-            status,
-            bypassed,
-        })
+        Some(Candidate { spec, status, bypassed })
     });
     let Some(chosen) = best(candidates.collect()) else {
         return Err(no_member(&answers));
@@ -126,11 +122,8 @@ fn open(
 /// `own`, and a spec for each other URL.
 fn specs_for(own: &MemberSpec, urls: &[String]) -> Vec<MemberSpec> {
     let urls = urls.iter().filter_map(|url| EndpointUrl::parse(url));
-    let others = urls.map(|url| MemberSpec {
-        address: url.host,
-        client_port: url.port,
-        ..own.clone()
-    });
+    let others =
+        urls.map(|url| MemberSpec { address: url.host, client_port: url.port, ..own.clone() });
     let all = others.chain([own.clone()]);
     let by_url: BTreeMap<_, _> = all.map(|spec| (spec.client_url(), spec)).collect();
     by_url.into_values().collect()
@@ -141,10 +134,7 @@ fn query(
     specs: Vec<MemberSpec>,
     context: &Context,
 ) -> Result<Vec<(MemberSpec, MemberProbe)>, Failure> {
-    let query = MemberQuery {
-        timeout_ms: MEMBER_TIMEOUT_MS,
-        ..MemberQuery::default()
-    };
+    let query = MemberQuery { timeout_ms: MEMBER_TIMEOUT_MS, ..MemberQuery::default() };
     context.block_on(async {
         let mut queries = JoinSet::new();
         for spec in specs {
@@ -318,11 +308,7 @@ mod tests {
             ("it is behind", Some(status(7, 1, 2, 500)), 3),
             ("it began a new cluster", Some(status(8, 1, 1, 4)), 3),
         ] {
-            let candidate = |status, bypassed| Candidate {
-                spec: &spec,
-                status,
-                bypassed,
-            };
+            let candidate = |status, bypassed| Candidate { spec: &spec, status, bypassed };
             let others = others.iter().map(|s| candidate(s, Some(machine("1", "a"))));
             let all = others.chain(own.iter().map(|own| candidate(own, None)));
             let chosen = best(all.collect()).unwrap();
@@ -332,24 +318,16 @@ mod tests {
 
     #[test]
     fn another_member_only_counts_if_this_node_is_part_of_its_cluster() {
-        let roster = Roster {
-            cluster_id: "7".to_owned(),
-            members: vec![machine("1", "old")],
-        };
-        let known = [KnownMembers {
-            roster,
-            client_urls: Vec::new(),
-        }];
+        let roster = Roster { cluster_id: "7".to_owned(), members: vec![machine("1", "old")] };
+        let known = [KnownMembers { roster, client_urls: Vec::new() }];
         let member = |id, client_urls: &[&str], peer: &str| Member {
             id,
             client_urls: client_urls.iter().map(ToString::to_string).collect(),
             peer_urls: vec![format!("https://{peer}:2380")],
             ..Member::default()
         };
-        let members = vec![
-            member(2, &["https://listed:2379"], "listed"),
-            member(3, &[], "joining"),
-        ];
+        let members =
+            vec![member(2, &["https://listed:2379"], "listed"), member(3, &[], "joining")];
         for (situation, cluster_id, address, expected) in [
             ("it is listed, also after a restore", 8, "listed", Some("2")),
             ("its member never started", 7, "joining", Some("")),
@@ -357,10 +335,8 @@ mod tests {
             ("another cluster has the address", 8, "old", None),
             ("a clone has reached the original", 7, "elsewhere", None),
         ] {
-            let other = MemberStatus {
-                members: Some(members.clone()),
-                ..status(cluster_id, 9, 9, 1)
-            };
+            let other =
+                MemberStatus { members: Some(members.clone()), ..status(cluster_id, 9, 9, 1) };
             let own = own_member(&other, "this", &known, |host| host == address);
             assert_eq!(own.map(|own| own.id).as_deref(), expected, "{situation}");
         }

@@ -22,11 +22,7 @@ pub(super) fn check(
     home: &Path,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<(), Failure> {
-    let found = if is_podman {
-        podman_choice(&variable)
-    } else {
-        docker_choice(home, &variable)
-    };
+    let found = if is_podman { podman_choice(&variable) } else { docker_choice(home, &variable) };
     let Some(choice) = found.filter(|choice| !OWN_SOCKETS.contains(&choice.endpoint.as_str()))
     else {
         return Ok(());
@@ -45,14 +41,8 @@ pub(super) fn check(
         )
     };
     Err(Failure::input(
-        format!(
-            "{} selects {engine}; runbook can't reach it",
-            escape(&choice.what)
-        ),
-        format!(
-            "{other_way}; for root's engine on the control node, {}",
-            choice.way_back
-        ),
+        format!("{} selects {engine}; runbook can't reach it", escape(&choice.what)),
+        format!("{other_way}; for root's engine on the control node, {}", choice.way_back),
     ))
 }
 
@@ -66,11 +56,7 @@ struct Choice {
 
 impl Choice {
     fn from_variable(name: &str, endpoint: String) -> Self {
-        Self {
-            what: name.to_owned(),
-            endpoint,
-            way_back: format!("unset {name}"),
-        }
+        Self { what: name.to_owned(), endpoint, way_back: format!("unset {name}") }
     }
 }
 
@@ -117,14 +103,9 @@ mod tests {
         let remote = ("DOCKER_HOST", "ssh://ops:secret@db");
         assert_eq!(refusal(false, &[]), None);
         assert_eq!(refusal(true, &[remote]), None);
-        assert_eq!(
-            refusal(false, &[("DOCKER_HOST", "unix:///var/run/docker.sock")]),
-            None
-        );
+        assert_eq!(refusal(false, &[("DOCKER_HOST", "unix:///var/run/docker.sock")]), None);
         assert!(
-            refusal(false, &[remote])
-                .unwrap()
-                .starts_with("DOCKER_HOST selects another engine")
+            refusal(false, &[remote]).unwrap().starts_with("DOCKER_HOST selects another engine")
         );
         assert!(
             refusal(true, &[("CONTAINER_CONNECTION", "db")])
@@ -137,16 +118,8 @@ mod tests {
         std::fs::create_dir_all(&own).unwrap();
         let endpoint = r#"{"Endpoints": {"docker": {"Host": "unix:///run/docker.sock"}}}"#;
         std::fs::write(own.join("meta.json"), endpoint).unwrap();
-        std::fs::write(
-            dir.join("config.json"),
-            r#"{"currentContext": "desktop-linux"}"#,
-        )
-        .unwrap();
-        assert!(
-            refusal(false, &[])
-                .unwrap()
-                .contains("`desktop-linux` selects Docker Desktop")
-        );
+        std::fs::write(dir.join("config.json"), r#"{"currentContext": "desktop-linux"}"#).unwrap();
+        assert!(refusal(false, &[]).unwrap().contains("`desktop-linux` selects Docker Desktop"));
         assert_eq!(refusal(false, &[("DOCKER_CONTEXT", "default")]), None);
         assert_eq!(refusal(false, &[("DOCKER_CONTEXT", "own")]), None);
     }

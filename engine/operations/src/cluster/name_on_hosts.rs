@@ -18,22 +18,11 @@ pub fn adopt(
     context: &Context,
 ) -> Result<bool, Failure> {
     let mut defaults = inventory.defaults().clone();
-    let Some(disputed) = defaults
-        .disputed_cluster
-        .take()
-        .filter(|_| group == MEMBER_GROUP)
-    else {
+    let Some(disputed) = defaults.disputed_cluster.take().filter(|_| group == MEMBER_GROUP) else {
         return Ok(false);
     };
-    let members: Vec<_> = inventory
-        .outline(group)
-        .into_iter()
-        .map(|(spec, _)| spec)
-        .collect();
-    if members
-        .iter()
-        .any(|spec| spec.origins.get("etcd_cluster").is_some())
-    {
+    let members: Vec<_> = inventory.outline(group).into_iter().map(|(spec, _)| spec).collect();
+    if members.iter().any(|spec| spec.origins.get("etcd_cluster").is_some()) {
         return Ok(false);
     }
     let assumed = defaults.cluster.as_deref().unwrap_or(MEMBER_GROUP);
@@ -63,20 +52,11 @@ fn history(
     // A host tells its members' records apart by their data directories, and the default may be wrong.
     members.retain(|spec| {
         spec.origins.get("etcd_data_dir").is_some()
-            || connections
-                .get(&spec.host)
-                .is_some_and(|c| c.transport != Transport::Ssh)
+            || connections.get(&spec.host).is_some_and(|c| c.transport != Transport::Ssh)
     });
     // No member is queried, so no one has to enter its password.
-    let without_login = |spec: MemberSpec| {
-        (
-            spec.host.clone(),
-            MemberSpec {
-                username: None,
-                ..spec
-            },
-        )
-    };
+    let without_login =
+        |spec: MemberSpec| (spec.host.clone(), MemberSpec { username: None, ..spec });
     let target = Target {
         members: members.into_iter().map(without_login).collect(),
         needs_login: false,

@@ -24,10 +24,7 @@ fn parse(text: &str) -> SnapshotName {
 
 /// False for a backup of the store, such as `latest`, an id or a time.
 pub(crate) fn is_path(text: &str) -> bool {
-    !matches!(
-        parse(text).location(),
-        Location::Store(_) | Location::InvalidTime
-    )
+    !matches!(parse(text).location(), Location::Store(_) | Location::InvalidTime)
 }
 
 /// Whether it is on a pod that a repair holds first anyway, and can't be read before that.
@@ -52,15 +49,10 @@ pub(crate) async fn read(
     }
     let (path, keys) = (with_host_name(&name, view), world.backup_keys());
     let inventory = inventories::read(&cluster.inventory, context)?;
-    let ClusterRequest {
-        group, connection, ..
-    } = cluster;
+    let ClusterRequest { group, connection, .. } = cluster;
     host_snapshots::fetch(&path, keys, &inventory, group, connection, context).await?;
     let facts = world.snapshot(&path, None).await;
-    keys.memory
-        .searched(Path::new(path.as_str()))
-        .transpose()
-        .map_err(BackupError::from)?;
+    keys.memory.searched(Path::new(path.as_str())).transpose().map_err(BackupError::from)?;
     if !facts.refused.is_empty() {
         let help = if facts.size > 0 {
             "name another snapshot, or save what is left of this one: `runbook snapshot salvage FILE -o salvaged.db`"
@@ -68,17 +60,12 @@ pub(crate) async fn read(
             "name a file on the control node, or one on a member's host as `HOST:/PATH`"
         };
         return Err(Failure::input(
-            escape(&format!(
-                "`{name}` can't be restored: {}",
-                facts.refused.join("; ")
-            )),
+            escape(&format!("`{name}` can't be restored: {}", facts.refused.join("; "))),
             format!("nothing was changed; {help}"),
         ));
     }
-    let cluster_id = facts
-        .source
-        .as_ref()
-        .and_then(|source| u64::from_str_radix(&source.cluster_id, 16).ok());
+    let cluster_id =
+        facts.source.as_ref().and_then(|source| u64::from_str_radix(&source.cluster_id, 16).ok());
     Ok(KnownBackup {
         id: path.to_string(),
         revision: facts.current_revision(),
@@ -88,10 +75,7 @@ pub(crate) async fn read(
         database: world.snapshot_data(&path).await,
         path: path.into(),
         is_named: true,
-        has_node_keys: facts
-            .source
-            .as_ref()
-            .is_some_and(|source| source.has_node_keys),
+        has_node_keys: facts.source.as_ref().is_some_and(|source| source.has_node_keys),
         ..KnownBackup::default()
     })
 }

@@ -55,9 +55,7 @@ pub(crate) struct Observed {
 
 /// Observes the cluster, without looking for causes.
 pub fn observe_cluster(request: &ClusterRequest, context: &Context) -> Result<View, Failure> {
-    Ok(context
-        .block_on(observe_all(request, Inquiry::default(), None, context))?
-        .view)
+    Ok(context.block_on(observe_all(request, Inquiry::default(), None, context))?.view)
 }
 
 /// Makes one call that needs the role `root`, as a backup does. etcd answers many others for anyone.
@@ -73,17 +71,9 @@ pub(super) fn observe_as_root(
     request: &ClusterRequest,
     context: &Context,
 ) -> Result<View, Failure> {
-    let query = MemberQuery {
-        hash_at: Some(0),
-        ..MemberQuery::default()
-    };
-    let inquiry = Inquiry {
-        query,
-        has_vitals: false,
-    };
-    Ok(context
-        .block_on(observe_all(request, inquiry, None, context))?
-        .view)
+    let query = MemberQuery { hash_at: Some(0), ..MemberQuery::default() };
+    let inquiry = Inquiry { query, has_vitals: false };
+    Ok(context.block_on(observe_all(request, inquiry, None, context))?.view)
 }
 
 pub(crate) fn denial(view: &View) -> Option<MietteDiagnostic> {
@@ -110,23 +100,13 @@ pub(crate) async fn observe_all(
     snapshot: Option<&str>,
     context: &Context,
 ) -> Result<Observed, Failure> {
-    let all = Box::pin(observe_hosts(
-        request,
-        Hosts::Named,
-        inquiry,
-        snapshot,
-        context,
-    ))
-    .await?;
+    let all = Box::pin(observe_hosts(request, Hosts::Named, inquiry, snapshot, context)).await?;
     if all.cluster.inventory.inventory == request.inventory.inventory {
         return Ok(all);
     }
     let given = chosen_hosts(request, &read(&request.inventory, context)?)?;
     let hosts = all.view.specs.keys();
-    let found: Vec<_> = hosts
-        .filter(|host| !given.contains(host))
-        .cloned()
-        .collect();
+    let found: Vec<_> = hosts.filter(|host| !given.contains(host)).cloned().collect();
     let (narrowed, other) = match Box::pin(confirmed_hosts(&all, &found, context)).await {
         Ok(hosts) if hosts == found => return Ok(all),
         Ok(hosts) => {
@@ -147,14 +127,8 @@ pub(crate) async fn observe_all(
             (request.clone(), Some(other))
         }
     };
-    let mut observed = Box::pin(observe_hosts(
-        &narrowed,
-        Hosts::Listed,
-        inquiry,
-        snapshot,
-        context,
-    ))
-    .await?;
+    let mut observed =
+        Box::pin(observe_hosts(&narrowed, Hosts::Listed, inquiry, snapshot, context)).await?;
     observed.view.other_cluster = other.filter(|other| {
         given.len() == 1
             && found.iter().any(|host| all.view.answers(host))
@@ -180,9 +154,7 @@ fn with_more_hosts(
     context: &Context,
 ) -> ClusterRequest {
     let listed = request.inventory.sources(context);
-    let listed = listed
-        .iter()
-        .map(|list| list.trim_end_matches(',').to_owned());
+    let listed = listed.iter().map(|list| list.trim_end_matches(',').to_owned());
     request.with_hosts(listed.chain(more.iter().map(ToString::to_string)))
 }
 
@@ -209,9 +181,7 @@ async fn observe_hosts(
     let mut backups = Vec::new();
     loop {
         let hosts = chosen_hosts(&cluster, &inventory)?;
-        let ClusterRequest {
-            group, connection, ..
-        } = &cluster;
+        let ClusterRequest { group, connection, .. } = &cluster;
         let (mut view, world) =
             observe_members(&hosts, group, connection, &mut inventory, inquiry, context).await?;
         view.has_final_hosts = wanted == Hosts::Listed;
@@ -242,11 +212,7 @@ async fn observe_hosts(
         }
         view.backups.clone_from(&backups);
         if !finds_hosts || other_members(&view).is_empty() {
-            return Ok(Observed {
-                cluster,
-                view,
-                world,
-            });
+            return Ok(Observed { cluster, view, world });
         }
         // One list at a time: the next may know the same machines by other names, as only they can show.
         if let Some((source, addresses)) = member_sources(&view).into_iter().next() {
@@ -258,11 +224,7 @@ async fn observe_hosts(
         }
         inventory = read(&cluster.inventory, context)?;
         if chosen_hosts(&cluster, &inventory)?.len() == view.specs.len() {
-            return Ok(Observed {
-                cluster,
-                view,
-                world,
-            });
+            return Ok(Observed { cluster, view, world });
         }
         inventory.set_installed_members(view.specs);
     }
@@ -270,10 +232,7 @@ async fn observe_hosts(
 
 pub(crate) fn is_one_address(inventory: &InventoryRequest, context: &Context) -> bool {
     let sources = inventory.sources(context).join(",");
-    sources
-        .strip_suffix(',')
-        .is_some_and(|host| !host.contains(','))
-        && is_list(inventory, context)
+    sources.strip_suffix(',').is_some_and(|host| !host.contains(',')) && is_list(inventory, context)
 }
 
 /// A restore makes a cluster of exactly its hosts, so a single address stands for all members. Other
@@ -300,33 +259,18 @@ pub fn with_all_members(
             context,
         ))?;
         if let Some(other) = &found.view.other_cluster {
-            let command = command_for(
-                other,
-                &request,
-                &read_with_hooks(&request, context)?,
-                context,
-            );
-            let meant = if other.is_proven() {
-                "that cluster"
-            } else {
-                "all of these hosts"
-            };
+            let command =
+                command_for(other, &request, &read_with_hooks(&request, context)?, context);
+            let meant = if other.is_proven() { "that cluster" } else { "all of these hosts" };
             context.inform(escape(&format!("if you meant {meant}, run: {command}")));
         }
         request.inventory.inventory = found.cluster.inventory.inventory;
         // The operator may have named its host by the member's name.
-        if let Some(file) = found
-            .view
-            .backups
-            .first()
-            .filter(|file| Some(&file.id) != snapshot.as_ref())
+        if let Some(file) =
+            found.view.backups.first().filter(|file| Some(&file.id) != snapshot.as_ref())
         {
             request.inventory.variables.take(&["snapshot"]);
-            request
-                .inventory
-                .variables
-                .extra
-                .push(format!("snapshot={}", file.id));
+            request.inventory.variables.extra.push(format!("snapshot={}", file.id));
         }
     }
     Ok(request)
@@ -379,17 +323,10 @@ pub(super) async fn observe_members(
 
     // Invalid settings for backups are reported by the commands that need backups.
     let settings = inventory.backup_settings(hosts);
-    let keys = settings.map_or_else(
-        |_| BackupKeys::default(),
-        |found| backups::keys(&found, context),
-    );
-    let target = Target {
-        inventory,
-        hosts,
-        members: specs.clone(),
-        needs_login: true,
-        backup_keys: keys,
-    };
+    let keys =
+        settings.map_or_else(|_| BackupKeys::default(), |found| backups::keys(&found, context));
+    let target =
+        Target { inventory, hosts, members: specs.clone(), needs_login: true, backup_keys: keys };
     let mut world = Cluster::open(target, connection, context)?.world;
     let mut discovery = Discovery::default();
     // By client URL: a later round may find a member at another one.
@@ -403,11 +340,7 @@ pub(super) async fn observe_members(
         for (host, spec) in &specs {
             let key = (host.clone(), spec.client_url());
             sampled.extend(view.vitals.remove(host).map(|vitals| (key.clone(), vitals)));
-            view.vitals.extend(
-                sampled
-                    .get(&key)
-                    .map(|vitals| (host.clone(), vitals.clone())),
-            );
+            view.vitals.extend(sampled.get(&key).map(|vitals| (host.clone(), vitals.clone())));
         }
         let Some(installed) = discovery.learn(&view, &mut world, context).await else {
             inventory
@@ -431,25 +364,15 @@ pub(crate) fn needs(specs: &BTreeMap<HostName, MemberSpec>, inquiry: Inquiry) ->
                 .collect(),
             api_clients: spec.platform().has_own_host() && spec.scheme == Scheme::Https,
             files: installation_probe(spec).files,
-            copies: spec
-                .platform()
-                .has_own_host()
-                .then(|| CopyQuery::new(spec, CopySearch::Quick)),
+            copies: spec.platform().has_own_host().then(|| CopyQuery::new(spec, CopySearch::Quick)),
             ..member_probe(spec)
         }
     };
     let mut needs = Needs {
-        hosts: specs
-            .iter()
-            .map(|(host, spec)| (host.clone(), probe(spec)))
-            .collect(),
+        hosts: specs.iter().map(|(host, spec)| (host.clone(), probe(spec))).collect(),
         members: specs.clone(),
         query: inquiry.query,
-        vitals: specs
-            .keys()
-            .filter(|_| inquiry.has_vitals)
-            .cloned()
-            .collect(),
+        vitals: specs.keys().filter(|_| inquiry.has_vitals).cloned().collect(),
         ..Needs::default()
     };
     needs.query.timeout_ms = MEMBER_TIMEOUT_MS;

@@ -54,17 +54,12 @@ pub(super) async fn fetch(
     let snapshot = world.snapshot_of_directory(source, etcd).await;
     let snapshot = snapshot.map_err(|error| {
         // Naming a directory that is behind would only lead to this one again.
-        let mut equal = others
-            .iter()
-            .filter(|(_, other)| kept::recency(other) == kept::recency(log));
+        let mut equal =
+            others.iter().filter(|(_, other)| kept::recency(other) == kept::recency(log));
         let instead = equal.find(|(other, _)| other.host != source.host);
         unusable(source, &error.to_string(), instead.map(|(other, _)| other))
     })?;
-    let origin = if source.host == *host {
-        name.to_string()
-    } else {
-        place(source)
-    };
+    let origin = if source.host == *host { name.to_string() } else { place(source) };
     Ok(snapshot.found_at(name.to_string().as_ref(), Path::new(&origin), keys)?)
 }
 
@@ -155,9 +150,7 @@ fn unusable(member: &MemberSpec, why: &str, instead: Option<&MemberSpec>) -> Fai
         ),
     };
     Failure::input(
-        escape(&format!(
-            "`{name}` can't be read with all its writes: {why}"
-        )),
+        escape(&format!("`{name}` can't be read with all its writes: {why}")),
         escape(&format!("nothing was changed; {help}")),
     )
 }

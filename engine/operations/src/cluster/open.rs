@@ -60,13 +60,7 @@ impl Cluster {
         options: &ConnectionOptions,
         context: &Context,
     ) -> Result<Self, Failure> {
-        let Target {
-            inventory,
-            hosts,
-            members,
-            needs_login,
-            backup_keys,
-        } = target;
+        let Target { inventory, hosts, members, needs_login, backup_keys } = target;
         let connections = inventories::connections(inventory, hosts, options)?;
         #[cfg(test)]
         let connections = super::recorded::unless_replayed(connections, context);
@@ -105,19 +99,13 @@ impl Cluster {
         settings.known_routes = context.cluster.known_routes.clone();
         settings.found_copies = context.cluster.found_copies.clone();
         settings.ca_key = Arc::clone(&context.cluster.ca_key);
-        settings
-            .search_path
-            .clone_from(&context.environment.search_path);
+        settings.search_path.clone_from(&context.environment.search_path);
         settings.kubectl_sessions = context.cluster.kubectl_sessions.clone();
         log_in_to_kubernetes(&settings, context);
         let world = runbook_world::RealWorld::new(settings);
         #[cfg(test)]
         let world = RealWorld::new(world, context);
-        Ok(Self {
-            connections,
-            members,
-            world: Arc::new(world),
-        })
+        Ok(Self { connections, members, world: Arc::new(world) })
     }
 }
 
@@ -139,18 +127,13 @@ fn check_this_machine(
     }
     for (host, _) in connections.iter().filter(|(_, c)| c.is_container) {
         let plugin = inventory.var(host, "ansible_connection");
-        let is_podman = plugin.is_some_and(|var| {
-            var.value
-                .as_str()
-                .is_some_and(|name| name.ends_with("podman"))
-        });
+        let is_podman = plugin
+            .is_some_and(|var| var.value.as_str().is_some_and(|name| name.ends_with("podman")));
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         local_engine::check(is_podman, &context.environment.home, variable)?;
     }
     // The programs that run on hosts need /proc and GNU's tools.
-    let mut local = connections
-        .iter()
-        .filter(|(_, c)| c.transport == Transport::Local);
+    let mut local = connections.iter().filter(|(_, c)| c.transport == Transport::Local);
     local.next().map_or(Ok(()), |(host, _)| {
         this_machine::require_linux(
             &escape(&format!("the local connection of `{host}`")),
@@ -167,11 +150,8 @@ struct LoginTurn(Mutex<()>);
 fn log_in_to_kubernetes(settings: &WorldSettings, context: &Context) {
     let turn = context.shared::<LoginTurn>();
     let show = |text: &str| context.ui.notify(Notice::Login(text));
-    let operator = LoginOperator {
-        has_terminal: context.ui.can_ask_secret(),
-        turn: &turn.0,
-        show: &show,
-    };
+    let operator =
+        LoginOperator { has_terminal: context.ui.can_ask_secret(), turn: &turn.0, show: &show };
     settings.kubectl_sessions.log_in(settings, &operator);
 }
 
@@ -191,12 +171,7 @@ fn logger(is_logged: bool, ui: Arc<dyn Ui>) -> ConnectionLogger {
 /// In a common file, the clusters of a fleet would overwrite each other's entries.
 fn own_tools_file(members: &BTreeMap<HostName, MemberSpec>, context: &Context) -> Option<PathBuf> {
     let name = sha256(members.values().next()?.cluster.as_bytes());
-    Some(
-        context
-            .environment
-            .state_dir
-            .join(format!("tools-{}.json", &name[..16])),
-    )
+    Some(context.environment.state_dir.join(format!("tools-{}.json", &name[..16])))
 }
 
 fn is_in_path(program: &str) -> bool {
@@ -208,10 +183,7 @@ fn is_in_path(program: &str) -> bool {
 fn check_ssh(context: &Context) -> Result<(), Failure> {
     if !is_in_path("ssh") {
         let help = "install it: `apt install openssh-client` or `dnf install openssh-clients`";
-        return Err(Failure::input(
-            "the control node has no `ssh` in its PATH",
-            help.to_owned(),
-        ));
+        return Err(Failure::input("the control node has no `ssh` in its PATH", help.to_owned()));
     }
     prepare_socket_dir(&context.environment.control_dir()).map_err(|error| {
         let help = "set XDG_RUNTIME_DIR to a directory of your own with free space";

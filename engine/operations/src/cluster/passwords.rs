@@ -101,9 +101,7 @@ impl Sources<'_> {
                 .filter(|answer| !answer.expose().is_empty());
         }
         let file = ansible.config.path(self.file_setting, &ansible.process)?;
-        read_once(&file, context)
-            .map_err(|why| *missing = Some(why))
-            .ok()
+        read_once(&file, context).map_err(|why| *missing = Some(why)).ok()
     }
 }
 
@@ -114,15 +112,9 @@ struct PasswordFiles(Mutex<BTreeMap<PathBuf, Result<SecretText, String>>>);
 fn read_once(file: &Path, context: &Context) -> Result<SecretText, String> {
     let read = || match StdFiles::default().read_login_password(file) {
         Ok(password) => Ok(SecretText::new(password)),
-        Err(error) => Err(format!(
-            "there is no password in `{}`: {error}",
-            file.display()
-        )),
+        Err(error) => Err(format!("there is no password in `{}`: {error}", file.display())),
     };
-    lock(&context.shared::<PasswordFiles>().0)
-        .entry(file.to_owned())
-        .or_insert_with(read)
-        .clone()
+    lock(&context.shared::<PasswordFiles>().0).entry(file.to_owned()).or_insert_with(read).clone()
 }
 
 /// The etcd user to log in as: the one in ETCDCTL_USER, or the inventory's. None if the inventory
@@ -135,11 +127,7 @@ pub fn etcd_user(
     let of_inventory = members
         .values()
         .find_map(|spec| Some((spec.username.as_ref()?, spec.password_file.is_some())));
-    let of_environment = context
-        .environment
-        .etcd_user
-        .as_ref()
-        .map(|name| (name, false));
+    let of_environment = context.environment.etcd_user.as_ref().map(|name| (name, false));
     let Some((name, has_file)) = of_environment.or(of_inventory) else {
         return Ok(None);
     };
@@ -154,8 +142,5 @@ pub fn etcd_user(
             .expose()
             .into(),
     };
-    Ok(Some(EtcdUser {
-        name: name.clone(),
-        password,
-    }))
+    Ok(Some(EtcdUser { name: name.clone(), password }))
 }

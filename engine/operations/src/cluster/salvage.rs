@@ -33,12 +33,7 @@ pub fn salvage(
     request: &SalvageRequest<'_>,
     context: &Context,
 ) -> Result<(Salvage, Vec<String>), Failure> {
-    let SalvageRequest {
-        damaged,
-        output,
-        keys,
-        ..
-    } = request;
+    let SalvageRequest { damaged, output, keys, .. } = request;
     let unwritable = |error: io::Error| cannot_write(output, &error);
     if output.symlink_metadata().is_ok() {
         return Err(Failure::input(
@@ -47,35 +42,20 @@ pub fn salvage(
         ));
     }
     let mut out = NamedTempFile::new_in(dir_of(output)).map_err(unwritable)?;
-    let others = request
-        .others
-        .iter()
-        .map(|path| open(path, keys))
-        .collect::<Result<Vec<_>, _>>()?;
+    let others =
+        request.others.iter().map(|path| open(path, keys)).collect::<Result<Vec<_>, _>>()?;
     let help = help_without_result(request.others, &others);
-    let others: Vec<_> = others
-        .into_iter()
-        .map(|file| SourceFile::new(file, false))
-        .collect();
+    let others: Vec<_> = others.into_iter().map(|file| SourceFile::new(file, false)).collect();
     let mut warnings = Vec::new();
     let mut report = if let Some(dir) = data_directory(damaged) {
         let scratch = tempfile::tempdir_in(dir_of(output)).map_err(unwritable)?;
-        let found = salvage_directory(
-            &dir,
-            others,
-            request.disables_auth,
-            scratch.path(),
-            &help,
-            context,
-        )?;
+        let found =
+            salvage_directory(&dir, others, request.disables_auth, scratch.path(), &help, context)?;
         File::open(found.snapshot.path())
             .and_then(|mut file| io::copy(&mut file, out.as_file_mut()))
             .map_err(unwritable)?;
-        warnings.extend(
-            found
-                .log_problem
-                .map(|why| format!("the WAL may have more writes: {why}")),
-        );
+        warnings
+            .extend(found.log_problem.map(|why| format!("the WAL may have more writes: {why}")));
         found.report
     } else {
         salvage_files(&open(damaged, keys)?, &others, None, out.as_file())
@@ -96,8 +76,7 @@ pub fn salvage(
         warnings.push("authentication is off, so every client can read and write all keys: after the restore, create the missing users, and turn it on again".to_owned());
     }
     out.as_file().sync_all().map_err(unwritable)?;
-    out.persist_noclobber(output)
-        .map_err(|failed| unwritable(failed.error))?;
+    out.persist_noclobber(output).map_err(|failed| unwritable(failed.error))?;
     sync_dir_of(output).map_err(unwritable)?;
     for (at, why) in &report.unused_sources {
         if let Some(path) = request.others.get(*at) {
@@ -133,10 +112,7 @@ fn unused(source: &Path, why: Unused) -> String {
 }
 
 fn cannot_salvage(path: &Path, why: &dyn std::fmt::Display, help: &str) -> Failure {
-    Failure::input(
-        format!("cannot salvage `{}`: {why}", path.display()),
-        help.to_owned(),
-    )
+    Failure::input(format!("cannot salvage `{}`: {why}", path.display()), help.to_owned())
 }
 
 /// The data directory or the directory `member` that this path stands for. `snap` and `snap/db` do too:
@@ -179,10 +155,7 @@ fn link_tools(links: &Path) -> io::Result<Vec<String>> {
 
 /// The database, if this is a data directory or its directory `member`.
 fn database_in(dir: &Path) -> Option<PathBuf> {
-    ["member/snap/db", "snap/db"]
-        .into_iter()
-        .map(|name| dir.join(name))
-        .find(|path| path.is_file())
+    ["member/snap/db", "snap/db"].into_iter().map(|name| dir.join(name)).find(|path| path.is_file())
 }
 
 fn open(path: &Path, keys: &BackupKeys) -> Result<File, Failure> {
@@ -210,19 +183,13 @@ fn salvage_directory(
     help: &str,
     context: &Context,
 ) -> Result<SalvagedDirectory, Failure> {
-    let absolute = |path: &Path| {
-        path.canonicalize()
-            .map_err(|error| cannot_salvage(dir, &error, HELP))
-    };
+    let absolute =
+        |path: &Path| path.canonicalize().map_err(|error| cannot_salvage(dir, &error, HELP));
     let (host, etcd) = (HostName::new("localhost"), || "etcd".to_owned());
     let data_dir = absolute(dir)?.to_string_lossy().into_owned();
     let scratch = absolute(scratch)?;
     let no_links = |error: io::Error| {
-        cannot_salvage(
-            dir,
-            &error,
-            "set TMPDIR to a directory that you can write to",
-        )
+        cannot_salvage(dir, &error, "set TMPDIR to a directory that you can write to")
     };
     let links = tempfile::tempdir().map_err(no_links)?;
     let bin_dirs = link_tools(links.path()).map_err(no_links)?;

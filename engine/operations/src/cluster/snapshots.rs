@@ -27,15 +27,10 @@ pub fn snapshot_of_cluster(
         Failure::with_message(exit::UNREACHABLE, escape(&why), help)
     };
     if view.cluster.is_split() {
-        return Err(failed(
-            "the members belong to different clusters".to_owned(),
-        ));
+        return Err(failed("the members belong to different clusters".to_owned()));
     }
     let progress = |status: &MemberStatus| (status.revision, status.leader != status.member_id);
-    let newest = view
-        .cluster
-        .serving()
-        .max_by_key(|(_, status)| progress(status));
+    let newest = view.cluster.serving().max_by_key(|(_, status)| progress(status));
     let spec = newest.and_then(|(host, _)| view.specs.get(host));
     let spec = spec.ok_or_else(|| failed("no member of the cluster responds".to_owned()))?;
     let copied = context.block_on(async { Ok(world.temporary_snapshot(spec).await) })?;
@@ -51,9 +46,7 @@ pub fn read_snapshot(
     sha256: Option<&str>,
     context: &Context,
 ) -> Result<SnapshotFacts, Failure> {
-    let world = RealWorld::new(WorldSettings::new(
-        BTreeMap::new(),
-        context.environment.control_dir(),
-    ));
+    let world =
+        RealWorld::new(WorldSettings::new(BTreeMap::new(), context.environment.control_dir()));
     context.block_on(async { Ok(world.snapshot(path, sha256).await) })
 }

@@ -16,18 +16,12 @@ use crate::inputs::request::ClusterRequest;
 /// The request's inventory has one host with a kubectl connection, which is named like the StatefulSet.
 pub fn read(request: &ClusterRequest, context: &Context) -> Result<StatefulSet, Failure> {
     let inventory = inventories::read(&request.inventory, context)?;
-    let mut cluster = Cluster::open(
-        Target::hosts(&inventory, inventory.hosts()),
-        &request.connection,
-        context,
-    )?;
+    let mut cluster =
+        Cluster::open(Target::hosts(&inventory, inventory.hosts()), &request.connection, context)?;
     let (_, connection) = cluster.connections.pop_first().unwrap_or_default();
     let (name, limit_s) = (&connection.address, connection.connect_timeout_s);
     let Some(options) = connection.kubectl else {
-        return Err(Failure::usage(
-            "only kubectl reaches a StatefulSet",
-            "leave out -c",
-        ));
+        return Err(Failure::usage("only kubectl reaches a StatefulSet", "leave out -c"));
     };
     let reading = StatefulSet::read(name, options, limit_s, cluster.world.settings().clone());
     let found = context.block_on(async { reading.await.map_err(failure) })?;
@@ -61,22 +55,12 @@ pub fn backup_job(
 ) -> Result<BackupJob, Failure> {
     let inventory = inventories::read(&request.inventory, context)?;
     let hosts = inventories::group_hosts(&inventory, &request.group)?;
-    let cluster = Cluster::open(
-        Target::hosts(&inventory, &hosts),
-        &request.connection,
-        context,
-    )?;
-    let no_pod = || {
-        Failure::input(
-            "the inventory has no pod",
-            "for hosts, use --on-calendar".to_owned(),
-        )
-    };
+    let cluster = Cluster::open(Target::hosts(&inventory, &hosts), &request.connection, context)?;
+    let no_pod =
+        || Failure::input("the inventory has no pod", "for hosts, use --on-calendar".to_owned());
     let first = hosts.iter().min().ok_or_else(no_pod)?;
     let fitting = cluster.world.backup_job(first, name, make_spec);
-    let job = context
-        .block_on(async { fitting.await.map_err(failure) })?
-        .ok_or_else(no_pod)?;
+    let job = context.block_on(async { fitting.await.map_err(failure) })?.ok_or_else(no_pod)?;
     Ok(job)
 }
 

@@ -41,13 +41,11 @@ impl Environment {
     pub fn read(tool: &'static str) -> Self {
         let var = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let home = PathBuf::from(var("HOME").unwrap_or_else(|| "/".to_owned()));
-        let state_dir = var("RUNBOOK_STATE_DIR")
-            .map(PathBuf::from)
-            .unwrap_or_else(|| {
-                var("XDG_STATE_HOME")
-                    .map_or_else(|| home.join(".local/state"), PathBuf::from)
-                    .join("runbook")
-            });
+        let state_dir = var("RUNBOOK_STATE_DIR").map(PathBuf::from).unwrap_or_else(|| {
+            var("XDG_STATE_HOME")
+                .map_or_else(|| home.join(".local/state"), PathBuf::from)
+                .join("runbook")
+        });
         let user = this_machine::user_name();
         let mut environment = Self {
             runbook_path: var("RUNBOOK_PATH")

@@ -43,26 +43,12 @@ pub const fn of_health(health: Health) -> u8 {
 /// The code with which the process ends. `code` only says how its last run has ended, and 0 also has to
 /// mean that nothing is left of what was asked for.
 pub const fn of_command(code: u8, has_work_left: bool) -> u8 {
-    if code == OK && has_work_left {
-        REFUSED
-    } else {
-        code
-    }
+    if code == OK && has_work_left { REFUSED } else { code }
 }
 
 /// Lower for worse results. Those that leave a cluster half changed come first.
 pub fn rank(code: u8) -> usize {
-    let worst_first = [
-        9,
-        6,
-        FAILED,
-        ROLLED_BACK,
-        INTERNAL,
-        REFUSED,
-        STALE,
-        LOCKED,
-        UNREACHABLE,
-    ];
+    let worst_first = [9, 6, FAILED, ROLLED_BACK, INTERNAL, REFUSED, STALE, LOCKED, UNREACHABLE];
     match code {
         OK => usize::MAX,
         code => (worst_first.iter().position(|known| *known == code))
@@ -72,10 +58,7 @@ pub fn rank(code: u8) -> usize {
 
 /// One exit code for those of several clusters.
 pub fn worst(codes: impl IntoIterator<Item = u8>) -> u8 {
-    codes
-        .into_iter()
-        .min_by_key(|code| rank(*code))
-        .unwrap_or(OK)
+    codes.into_iter().min_by_key(|code| rank(*code)).unwrap_or(OK)
 }
 
 #[cfg(test)]

@@ -25,11 +25,7 @@ pub struct Failure {
 
 impl Failure {
     pub fn new(code: u8, diagnostic: impl Diagnostic + Send + Sync + 'static) -> Self {
-        Self {
-            code,
-            reports: vec![Report::new(diagnostic)],
-            obstacles: Vec::new(),
-        }
+        Self { code, reports: vec![Report::new(diagnostic)], obstacles: Vec::new() }
     }
 
     /// A message and a help text. Either may quote a URL that the operator gave, so its password is masked.
@@ -40,11 +36,7 @@ impl Failure {
     ) -> Self {
         let mut diagnostic = MietteDiagnostic::new(mask_passwords(&message.to_string()));
         diagnostic.help = help.into().as_deref().map(mask_passwords);
-        Self {
-            code,
-            reports: vec![Report::from(diagnostic)],
-            obstacles: Vec::new(),
-        }
+        Self { code, reports: vec![Report::from(diagnostic)], obstacles: Vec::new() }
     }
 
     /// Whether guards have refused a plan. Its obstacles then say more than its reports.
@@ -145,13 +137,10 @@ pub fn summary_of(failure: &Failure) -> String {
     let Some(report) = failure.reports.first() else {
         return "it failed".to_owned();
     };
-    let place = report
-        .source_code()
-        .zip(report.labels())
-        .and_then(|(source, mut labels)| {
-            let contents = source.read_span(labels.next()?.inner(), 0, 0).ok()?;
-            Some(format!("{}:{}: ", contents.name()?, contents.line() + 1))
-        });
+    let place = report.source_code().zip(report.labels()).and_then(|(source, mut labels)| {
+        let contents = source.read_span(labels.next()?.inner(), 0, 0).ok()?;
+        Some(format!("{}:{}: ", contents.name()?, contents.line() + 1))
+    });
     let message = report.to_string().replace('\n', "; ");
     place.unwrap_or_default() + &message
 }

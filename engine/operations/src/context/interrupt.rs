@@ -50,9 +50,7 @@ impl Context {
             self.check_not_interrupted()?;
             std::thread::sleep(Duration::from_millis(20));
         }
-        Ok(asking
-            .join()
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        Ok(asking.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     }
 
     /// Fails if nothing new may start.

@@ -99,29 +99,19 @@ impl Context {
 
     pub(crate) fn for_cluster(&self, name: &str, ui: Arc<dyn Ui>) -> Self {
         let is_allowed = self.cluster.may_use_host_certificate.clone();
-        Self {
-            ui,
-            cluster: ClusterState::new(Some(name.to_owned()), is_allowed),
-            ..self.clone()
-        }
+        Self { ui, cluster: ClusterState::new(Some(name.to_owned()), is_allowed), ..self.clone() }
     }
 
     /// For a run that follows another one on the same cluster: what was known about its hosts and
     /// backups is out of date.
     pub(crate) fn for_later_run(&self) -> Self {
         let is_allowed = self.cluster.may_use_host_certificate.clone();
-        Self {
-            cluster: ClusterState::new(None, is_allowed),
-            ..self.clone()
-        }
+        Self { cluster: ClusterState::new(None, is_allowed), ..self.clone() }
     }
 
     /// For plans that are only tried: they ask nothing, and what they report is dropped.
     pub(crate) fn without_output(&self) -> Self {
-        Self {
-            ui: self.ui.for_cluster(),
-            ..self.clone()
-        }
+        Self { ui: self.ui.for_cluster(), ..self.clone() }
     }
 
     pub(crate) fn is_in_fleet(&self) -> bool {
@@ -142,9 +132,7 @@ impl Context {
     /// needs keys that tell clusters apart.
     pub(crate) fn shared<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         let mut all = lock(&self.shared);
-        let value = all
-            .entry(TypeId::of::<T>())
-            .or_insert_with(|| Arc::<T>::default());
+        let value = all.entry(TypeId::of::<T>()).or_insert_with(|| Arc::<T>::default());
         Arc::clone(value).downcast().unwrap_or_default()
     }
 
@@ -154,15 +142,9 @@ impl Context {
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let (work, mut result) = (Box::pin(work), None);
-        self.cluster
-            .runtime
-            .block_on(Box::pin(async { result = Some(work.await) }))?;
+        self.cluster.runtime.block_on(Box::pin(async { result = Some(work.await) }))?;
         result.unwrap_or_else(|| {
-            Err(Failure::with_message(
-                exit::INTERNAL,
-                "the work didn't finish",
-                None,
-            ))
+            Err(Failure::with_message(exit::INTERNAL, "the work didn't finish", None))
         })
     }
 
@@ -192,10 +174,7 @@ impl Context {
 
     /// Shows each of these warnings, unless the command has shown it before.
     pub fn warn_about<'a>(&self, warnings: impl IntoIterator<Item = &'a (dyn Diagnostic + 'a)>) {
-        let style = Style {
-            color: false,
-            width: 100,
-        };
+        let style = Style { color: false, width: 100 };
         for warning in warnings {
             if self.is_new_warning(render(warning, style)) {
                 self.ui.notify(Notice::Diagnostic(warning));

@@ -30,9 +30,7 @@ impl Context {
     /// For the keys of backups, which are remembered only once a passphrase has opened them.
     pub fn passphrases(&self) -> Option<AskSecret> {
         let ui = Arc::clone(&self.ui);
-        self.ui
-            .can_ask_secret()
-            .then(|| AskSecret::new(move |prompt| ui.secret(&escape(prompt))))
+        self.ui.can_ask_secret().then(|| AskSecret::new(move |prompt| ui.secret(&escape(prompt))))
     }
 
     /// Asks for a password that the operator has chosen to use for all clusters, as with `-K`.

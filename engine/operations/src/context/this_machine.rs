@@ -52,11 +52,7 @@ pub fn socket_dir(preferred: PathBuf) -> PathBuf {
         return preferred;
     }
     let digest = <sha2::Sha256 as sha2::Digest>::digest(bytes);
-    let short = PathBuf::from(format!(
-        "/tmp/runbook-{}-{}",
-        user_id(),
-        hex::encode(&digest[..8])
-    ));
+    let short = PathBuf::from(format!("/tmp/runbook-{}-{}", user_id(), hex::encode(&digest[..8])));
     if claim_dir(&short) { short } else { preferred }
 }
 
@@ -73,20 +69,14 @@ mod tests {
     #[test]
     fn finds_the_same_names_as_the_system() {
         assert_eq!(Some(host_name()), output_of("uname", "-n"));
-        assert_eq!(
-            user_name(),
-            output_of("id", "-un").unwrap_or(user_id().to_string())
-        );
+        assert_eq!(user_name(), output_of("id", "-un").unwrap_or(user_id().to_string()));
     }
 
     #[test]
     fn a_refusal_names_the_feature_and_the_system() {
         assert_eq!(refusal("linux", "`schedule`"), None);
         let message = refusal("macos", "`schedule`").unwrap();
-        assert_eq!(
-            message,
-            "`schedule` needs Linux, but the control node runs macOS"
-        );
+        assert_eq!(message, "`schedule` needs Linux, but the control node runs macOS");
     }
 
     #[test]

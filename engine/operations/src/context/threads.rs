@@ -28,10 +28,7 @@ pub(super) struct LazyRuntime {
 
 impl LazyRuntime {
     pub const fn new(is_one_of_many: bool) -> Self {
-        Self {
-            runtime: OnceLock::new(),
-            is_one_of_many,
-        }
+        Self { runtime: OnceLock::new(), is_one_of_many }
     }
 
     /// The work is boxed, so that tokio's code is compiled only once.
@@ -43,10 +40,7 @@ impl LazyRuntime {
             }
             builder.thread_stack_size(STACK_BYTES).enable_all().build()
         });
-        started
-            .as_ref()
-            .map_err(|error| io::Error::other(error.to_string()))?
-            .block_on(work);
+        started.as_ref().map_err(|error| io::Error::other(error.to_string()))?.block_on(work);
         Ok(())
     }
 }

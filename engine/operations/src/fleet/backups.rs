@@ -88,10 +88,7 @@ fn back_up(
         context,
     )?;
     leave_to_operator(origin, &end)?;
-    Ok(ClusterBackup {
-        end,
-        stores: planned_stores,
-    })
+    Ok(ClusterBackup { end, stores: planned_stores })
 }
 
 fn stores(plan: &Plan) -> Result<Vec<String>, Failure> {
@@ -119,10 +116,7 @@ mod tests {
         for number in 0..1000 {
             by_minute[delay(&format!("eu-{number}"), 600).as_secs() as usize / 60] += 1;
         }
-        assert!(
-            by_minute.iter().all(|count| (70..130).contains(count)),
-            "{by_minute:?}"
-        );
+        assert!(by_minute.iter().all(|count| (70..130).contains(count)), "{by_minute:?}");
         assert!(delay("eu-1", 0).is_zero());
     }
 }

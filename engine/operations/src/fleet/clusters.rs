@@ -39,10 +39,7 @@ impl FleetCluster {
     /// The request for a runbook, for this cluster.
     pub fn runbook_request(&self, common: &RunbookRequest) -> RunbookRequest {
         let mut request = common.clone();
-        request
-            .inventory
-            .inventory
-            .clone_from(&self.request.inventory.inventory);
+        request.inventory.inventory.clone_from(&self.request.inventory.inventory);
         request.group = Some(self.request.group.clone()).filter(|group| group != MEMBER_GROUP);
         request
     }
@@ -63,32 +60,20 @@ impl FleetCluster {
             problem: None,
             store: None,
         };
-        cluster.problem = cluster
-            .read_inventory(context)
-            .err()
-            .map(|f| summary_of(&f));
+        cluster.problem = cluster.read_inventory(context).err().map(|f| summary_of(&f));
         cluster
     }
 
     fn read_inventory(&mut self, context: &Context) -> Result<(), Failure> {
-        let ClusterRequest {
-            inventory: sources,
-            connection,
-            group,
-        } = &self.request;
+        let ClusterRequest { inventory: sources, connection, group } = &self.request;
         let inventory = read(sources, context)?;
         let hosts = group_hosts(&inventory, group)?;
         self.name = cluster_name(&inventory, group)?;
         let connections = connections(&inventory, &hosts, connection)?;
         self.machines = connections.values().map(Self::machine).collect();
         // Commands that need the store report what is wrong with it.
-        let backups = backups::of_group(
-            &sources.sources(context),
-            &inventory,
-            group,
-            connection,
-            context,
-        );
+        let backups =
+            backups::of_group(&sources.sources(context), &inventory, group, connection, context);
         self.store = backups.ok().flatten().map(|(backups, _)| {
             let place = backups.store().place();
             place.canonicalize().unwrap_or_else(|_| place.to_owned())
@@ -143,9 +128,8 @@ impl Fleet {
         passwords::ask_in_advance(&given.connection, context)?;
         let sources = sources(selection, given, context)?;
         let readers = Workers::new(None, 0, context)?;
-        let mut clusters = readers.map(&sources, |request| {
-            FleetCluster::read(request.clone(), context)
-        });
+        let mut clusters =
+            readers.map(&sources, |request| FleetCluster::read(request.clone(), context));
         clusters.sort_by(|a, b| a.name.cmp(&b.name));
         check_distinct(&clusters, context)?;
         let names: Vec<_> = clusters.iter().map(|c| c.name.as_str()).collect();
@@ -170,8 +154,7 @@ impl Fleet {
         let names: Vec<_> = self.clusters.iter().map(|c| c.name.as_str()).collect();
         let skipped = matching("--skip", patterns, &names)?.into_iter();
         let skipped: Vec<_> = skipped.map(|at| names[at].to_owned()).collect();
-        self.clusters
-            .retain(|cluster| !skipped.contains(&cluster.name));
+        self.clusters.retain(|cluster| !skipped.contains(&cluster.name));
         Ok(skipped)
     }
 
@@ -180,9 +163,8 @@ impl Fleet {
         &self,
         work: impl Fn(&FleetCluster, &Context) -> Result<T, Failure> + Sync,
     ) -> Vec<Outcome<T>> {
-        self.workers.map(&self.clusters, |cluster| {
-            self.work_on(cluster, |context| work(cluster, context))
-        })
+        self.workers
+            .map(&self.clusters, |cluster| self.work_on(cluster, |context| work(cluster, context)))
     }
 
     pub fn work_on<T>(
@@ -193,10 +175,7 @@ impl Fleet {
         let _turn = self.workers.wait_for(&cluster.machines);
         self.workers.run(&cluster.name, |context| {
             let broken = |problem| Err(Failure::input(problem, None));
-            cluster
-                .problem
-                .as_ref()
-                .map_or_else(|| work(context), broken)
+            cluster.problem.as_ref().map_or_else(|| work(context), broken)
         })
     }
 }
@@ -214,10 +193,7 @@ fn check_options(selection: &FleetSelection, given: &ClusterRequest) -> Result<(
             "select clusters with `--cluster PATTERN`",
         )
     } else if !selection.groups.is_empty() && given.group != MEMBER_GROUP {
-        (
-            "`--fleet-groups` names the groups, so `--group` can't be used with it",
-            "omit --group",
-        )
+        ("`--fleet-groups` names the groups, so `--group` can't be used with it", "omit --group")
     } else {
         return Ok(());
     };
@@ -261,10 +237,7 @@ fn sources(
             "`--fleet PATTERN --group GROUP` uses that group of each inventory".to_owned(),
         ));
     }
-    let with_group = |group| ClusterRequest {
-        group,
-        ..given.clone()
-    };
+    let with_group = |group| ClusterRequest { group, ..given.clone() };
     let groups = matching_groups(&read(&given.inventory, context)?, &selection.groups)?;
     Ok(groups.into_iter().map(with_group).collect())
 }

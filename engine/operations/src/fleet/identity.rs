@@ -41,19 +41,15 @@ impl ClusterIdentity {
             };
             Some((status.member_id, place))
         });
-        Some(Self {
-            id: view.cluster.main_cluster_id()?,
-            places: places.collect(),
-        })
+        Some(Self { id: view.cluster.main_cluster_id()?, places: places.collect() })
     }
 
     /// Two inventories may list different members of one cluster, so different hosts prove nothing.
     /// The same member in two places does.
     fn may_be(&self, other: &Self) -> bool {
         let places = self.places.iter();
-        let mut common = places
-            .filter_map(|(id, place)| Some((place, other.places.get(id)?)))
-            .peekable();
+        let mut common =
+            places.filter_map(|(id, place)| Some((place, other.places.get(id)?))).peekable();
         self.id == other.id && (common.peek().is_none() || common.any(|(a, b)| !a.differs(b)))
     }
 }

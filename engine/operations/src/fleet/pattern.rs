@@ -10,9 +10,8 @@ use crate::context::Failure;
 /// Directories that are kept next to inventories, by Ansible or by runbook.
 const OTHER_DIRECTORIES: [&str; 4] = ["group_vars", "host_vars", "pki", "backups"];
 /// Endings of files that are never inventories.
-const OTHER_FILES: [&str; 11] = [
-    "~", ".bak", ".cfg", ".db", ".etcdrb", ".md", ".orig", ".plan", ".retry", ".swp", ".txt",
-];
+const OTHER_FILES: [&str; 11] =
+    ["~", ".bak", ".cfg", ".db", ".etcdrb", ".md", ".orig", ".plan", ".retry", ".swp", ".txt"];
 
 /// The matching paths, sorted. A wildcard passes over what can't be an inventory.
 pub fn inventories(pattern: &str) -> Result<Vec<String>, Failure> {
@@ -56,9 +55,7 @@ fn entries(dir: &Path, pattern: &str) -> Result<Vec<PathBuf>, Failure> {
         let text = name.to_string_lossy();
         let is_other = text.starts_with('.') && !pattern.starts_with('.')
             || OTHER_DIRECTORIES.contains(&&*text)
-            || OTHER_FILES
-                .iter()
-                .any(|end| text.ends_with(end) && !pattern.ends_with(end));
+            || OTHER_FILES.iter().any(|end| text.ends_with(end) && !pattern.ends_with(end));
         if !is_other && (pattern == "*" || matches_glob(pattern, &text)) {
             found.push(dir.join(name));
         }

@@ -29,10 +29,7 @@ pub fn placement(
             "`etcd_stage` must be a whole number, such as 1 for staging and 2 for production";
         stages.insert(stage.ok_or_else(|| invalid(&var, help))?);
         if stages.len() > 1 {
-            return Err(invalid(
-                &var,
-                "`etcd_stage` must be the same for all members",
-            ));
+            return Err(invalid(&var, "`etcd_stage` must be the same for all members"));
         }
     }
     for (_, var) in values("etcd_failure_domain")? {
@@ -42,10 +39,7 @@ pub fn placement(
                 "`etcd_failure_domain` is shown in plans, so it can't be secret",
             ));
         }
-        let items = var
-            .value
-            .as_array()
-            .map_or(std::slice::from_ref(&var.value), |items| items);
+        let items = var.value.as_array().map_or(std::slice::from_ref(&var.value), |items| items);
         for item in items {
             let help = "`etcd_failure_domain` must be a name, or a list of names";
             domains.insert(word(item).ok_or_else(|| invalid(&var, help))?);

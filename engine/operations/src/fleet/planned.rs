@@ -38,10 +38,7 @@ impl PlannedFleet {
     }
 
     pub fn of_file(file: FleetFile) -> Result<Self, Failure> {
-        let mut planned = Self {
-            saved_plans: file.saved_plans,
-            ..Self::new(file.plan)
-        };
+        let mut planned = Self { saved_plans: file.saved_plans, ..Self::new(file.plan) };
         for at in 0..planned.plan.clusters.len() {
             planned.outlines.push(Outline::of(&planned.load(at)?.saved));
         }
@@ -87,13 +84,8 @@ impl PlannedFleet {
         let code = exit::worst(self.failures.iter().map(|failure| failure.code));
         let mut failure = Failure::with_message(
             code,
-            escape(&format!(
-                "refused by {}; nothing was saved or changed",
-                name_list(&names, 10)
-            )),
-            escape(&format!(
-                "fix that, or leave them out with `--skip {skip} --reason TEXT`"
-            )),
+            escape(&format!("refused by {}; nothing was saved or changed", name_list(&names, 10))),
+            escape(&format!("fix that, or leave them out with `--skip {skip} --reason TEXT`")),
         );
         // A mistake on the command line is the same for all, and its help says what to do.
         if self.plan.clusters.is_empty() && [exit::BAD_INPUT, exit::USAGE].contains(&code) {

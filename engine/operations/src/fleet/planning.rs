@@ -42,9 +42,7 @@ pub fn save_fleet_plan(
     context: &Context,
 ) -> Result<SavedFile, Failure> {
     let plan = &planned.plan;
-    let baking_s = plan
-        .bake_s
-        .saturating_mul(plan.wave_count().saturating_sub(1) as u64);
+    let baking_s = plan.bake_s.saturating_mul(plan.wave_count().saturating_sub(1) as u64);
     if baking_s >= plan.expires_s.abs_diff(plan.made_s) {
         return Err(Failure::with_message(
             exit::USAGE,
@@ -106,20 +104,16 @@ impl FleetRequest<'_> {
         let checked = runbooks::read(&absolute.runbook, context)?;
         self.check_runbook(&checked)?;
         // `--parallel` is for the rollout: planning only looks.
-        let selection = FleetSelection {
-            parallel: None,
-            ..self.fleet.clone()
-        };
+        let selection = FleetSelection { parallel: None, ..self.fleet.clone() };
         let mut fleet = Fleet::for_runbook(&selection, self.runbook, context)?;
         let mut planned = PlannedFleet::new(self.empty_plan(&checked, context));
         planned.plan.skipped = self.take_skipped(&mut fleet)?;
         let outcomes = fleet.each(|cluster, context| self.plan_cluster(cluster, context));
         let (mut runs, mut seen) = (BTreeMap::new(), DistinctClusters::default());
         for outcome in outcomes {
-            context.ui.notify(Notice::Transcript {
-                cluster: &outcome.name,
-                text: &outcome.transcript,
-            });
+            context
+                .ui
+                .notify(Notice::Transcript { cluster: &outcome.name, text: &outcome.transcript });
             let name = outcome.name;
             match outcome.result {
                 Ok((id, plan)) => {
@@ -128,13 +122,7 @@ impl FleetRequest<'_> {
                         ClusterPlan::NothingToDo(reason) => {
                             planned.plan.nothing_to_do.push(LeftOut { name, reason });
                         }
-                        ClusterPlan::Run {
-                            entry,
-                            line,
-                            outline,
-                            diffs,
-                            needs_confirmation,
-                        } => {
+                        ClusterPlan::Run { entry, line, outline, diffs, needs_confirmation } => {
                             planned.plan.needs_confirmation |= needs_confirmation;
                             planned.plan.clusters.push(*entry);
                             planned.diffs.insert(name.clone(), diffs);
@@ -146,20 +134,14 @@ impl FleetRequest<'_> {
             }
         }
         self.waves.waves.assign(&mut planned.plan.clusters);
-        let in_order = planned
-            .plan
-            .clusters
-            .iter()
-            .filter_map(|c| runs.remove(&c.name));
+        let in_order = planned.plan.clusters.iter().filter_map(|c| runs.remove(&c.name));
         (planned.saved_plans, planned.outlines) = in_order.unzip();
         Ok(planned)
     }
 
     fn empty_plan(&self, checked: &CheckedRunbook, context: &Context) -> FleetPlan {
         let made_s = Timestamp::now().as_second();
-        let expires_s = self
-            .valid_ms
-            .map(|ms| made_s.saturating_add_unsigned(ms / 1000));
+        let expires_s = self.valid_ms.map(|ms| made_s.saturating_add_unsigned(ms / 1000));
         FleetPlan {
             made_s,
             expires_s: expires_s.unwrap_or(0),
@@ -174,15 +156,8 @@ impl FleetRequest<'_> {
 
     fn take_skipped(&self, fleet: &mut Fleet) -> Result<Vec<LeftOut>, Failure> {
         let reason = self.runbook.reason.clone().unwrap_or_default();
-        let left_out = |name| LeftOut {
-            name,
-            reason: reason.clone(),
-        };
-        Ok(fleet
-            .skip(&self.waves.skip)?
-            .into_iter()
-            .map(left_out)
-            .collect())
+        let left_out = |name| LeftOut { name, reason: reason.clone() };
+        Ok(fleet.skip(&self.waves.skip)?.into_iter().map(left_out).collect())
     }
 
     /// Refuses what needs a decision for each single cluster.
@@ -241,20 +216,13 @@ impl FleetRequest<'_> {
             && origin.has_due_line()?
         {
             let request = cluster.runbook_request(self.runbook);
-            let command = with_request(
-                EXEC.on(""),
-                &request,
-                &|name| is_secret(name, plan),
-                context,
-            );
+            let command =
+                with_request(EXEC.on(""), &request, &|name| is_secret(name, plan), context);
             let reason = format!("{}{command}", LeftOut::ONLY_LATER_RUNS);
             return Ok((id, ClusterPlan::NothingToDo(reason)));
         }
         if plan.converged.is_some() || !plan.has_changes() {
-            let reason = plan
-                .converged
-                .as_deref()
-                .unwrap_or("no step would change anything");
+            let reason = plan.converged.as_deref().unwrap_or("no step would change anything");
             return Ok((id, ClusterPlan::NothingToDo(reason.to_owned())));
         }
         let mut saved = save::saved_plan(self.valid_ms.unwrap_or(0), &inputs, &planned, context);
@@ -267,9 +235,7 @@ impl FleetRequest<'_> {
             name: cluster.name.clone(),
             stage,
             wave: 0,
-            changes: plan
-                .steps()
-                .any(|step| step.changing_hosts().next().is_some()),
+            changes: plan.steps().any(|step| step.changing_hosts().next().is_some()),
             failure_domains,
             occupies: occupied(&planned),
             sha256: sha256(line.as_bytes()),
@@ -291,9 +257,7 @@ impl FleetRequest<'_> {
 fn host_parameter(checked: &CheckedRunbook, is_given: impl Fn(&str) -> bool) -> Option<&str> {
     let parameters = checked.settable_parameters().into_iter();
     let hosts = parameters.filter(|p| matches!(p.ty.item(), Type::Host | Type::HostOf(_)));
-    hosts
-        .map(|p| p.name.value.as_str())
-        .find(|name| is_given(name))
+    hosts.map(|p| p.name.value.as_str()).find(|name| is_given(name))
 }
 
 fn host_parameter_message(name: &str) -> String {
@@ -323,21 +287,12 @@ fn check_ready(
             context.ui.notify(Notice::RefusedInFleet(plan));
             let refusing = plan.requires.iter().filter(|guard| guard.refuses());
             let seen = refusing.map(|g| format!("{}: {}", g.text, g.verdict.headline()));
-            return Err(Failure::with_message(
-                code,
-                Vec::from_iter(seen).join("; "),
-                None,
-            ));
+            return Err(Failure::with_message(code, Vec::from_iter(seen).join("; "), None));
         }
     }
     // Only the members' hosts are asked how far a cluster is.
-    let members = inputs
-        .inventory
-        .hosts_of(&cluster.request.group)
-        .unwrap_or_default();
-    let is_recorded = runbook_run::keepers(plan)
-        .iter()
-        .any(|host| members.contains(host));
+    let members = inputs.inventory.hosts_of(&cluster.request.group).unwrap_or_default();
+    let is_recorded = runbook_run::keepers(plan).iter().any(|host| members.contains(host));
     match is_recorded || plan.converged.is_some() || !plan.has_changes() {
         true => Ok(()),
         false => Err(one_by_one(format!(
@@ -352,14 +307,7 @@ fn check_ready(
 fn occupied(planned: &PlannedRun) -> BTreeSet<String> {
     let mut all = BTreeSet::from([format!("lock {}", planned.plan.cluster)]);
     for (host, locks) in planned.plan.locks_by_host() {
-        all.extend(
-            planned
-                .access
-                .cluster
-                .connections
-                .get(host)
-                .map(FleetCluster::machine),
-        );
+        all.extend(planned.access.cluster.connections.get(host).map(FleetCluster::machine));
         all.extend(locks.into_iter().map(|name| format!("lock {name}")));
     }
     all

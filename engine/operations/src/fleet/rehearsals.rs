@@ -41,10 +41,7 @@ impl FleetRehearsals<'_> {
     }
 
     fn check_runbook(&self) -> Result<(), Failure> {
-        check_rehearsable(
-            &runbooks::read(&self.runbook.runbook, self.context)?,
-            self.runbook,
-        )
+        check_rehearsable(&runbooks::read(&self.runbook.runbook, self.context)?, self.runbook)
     }
 
     fn each<T: Send>(
@@ -60,11 +57,7 @@ impl FleetRehearsals<'_> {
         self.context.watch_interrupt()?;
         Ok(fleet.each(|cluster, context| {
             context.check_not_interrupted()?;
-            work(
-                &cluster.name,
-                &cluster.runbook_request(self.runbook),
-                context,
-            )
+            work(&cluster.name, &cluster.runbook_request(self.runbook), context)
         }))
     }
 }

@@ -66,13 +66,7 @@ impl<'a> RolloutRequest<'a> {
 
     fn tasks(&self, context: &Context) -> Result<Tasks<'_>, Failure> {
         ask_in_advance(&self.given.connection, context)?;
-        Tasks::new(
-            self.plan,
-            self.saved_plans,
-            &self.given,
-            self.origin,
-            context,
-        )
+        Tasks::new(self.plan, self.saved_plans, &self.given, self.origin, context)
     }
 }
 
@@ -95,9 +89,7 @@ pub enum RolloutEnd {
 fn all_names(plan: &FleetPlan) -> Vec<&str> {
     let left_out = plan.nothing_to_do.iter().chain(&plan.skipped);
     let in_waves = plan.clusters.iter().map(|cluster| cluster.name.as_str());
-    in_waves
-        .chain(left_out.map(|cluster| cluster.name.as_str()))
-        .collect()
+    in_waves.chain(left_out.map(|cluster| cluster.name.as_str())).collect()
 }
 
 /// What the request selects of a plan.
@@ -114,11 +106,7 @@ fn part(plan: &FleetPlan, request: &RolloutRequest<'_>) -> Result<Part, Failure>
         check_none_missed(&missed.map(|at| names[at]).collect::<Vec<_>>())?;
     }
     Ok(Part {
-        clusters: Some(
-            (0..plan.clusters.len())
-                .filter(|at| is_selected[*at])
-                .collect(),
-        ),
+        clusters: Some((0..plan.clusters.len()).filter(|at| is_selected[*at]).collect()),
         wave: request.wave.map(usize::from),
         skipped,
     })
@@ -137,11 +125,7 @@ fn check_none_missed(missed: &[&str]) -> Result<(), Failure> {
 
 fn new_rollout(tasks: &Tasks<'_>, request: &RolloutRequest<'_>) -> Result<Rollout, Failure> {
     let parallel = tasks.plan.parallel;
-    if request
-        .selection
-        .parallel
-        .is_some_and(|wanted| usize::from(wanted) > parallel)
-    {
+    if request.selection.parallel.is_some_and(|wanted| usize::from(wanted) > parallel) {
         return Err(Failure::usage(
             format!("the plan was made for {} at once", count_clusters(parallel)),
             "`--parallel` can lower that number; to raise it, make a new plan",
@@ -152,11 +136,7 @@ fn new_rollout(tasks: &Tasks<'_>, request: &RolloutRequest<'_>) -> Result<Rollou
         max_tasks: tasks.workers.count,
         waits: !request.no_wait,
     };
-    Ok(Rollout::new(
-        tasks.plan,
-        &part(tasks.plan, request)?,
-        options,
-    ))
+    Ok(Rollout::new(tasks.plan, &part(tasks.plan, request)?, options))
 }
 
 /// None if no selected cluster has to change.
@@ -171,10 +151,9 @@ pub fn roll_out(
         Vec::from_iter((0..plan.clusters.len()).filter(|at| rollout.scope(*at) == Scope::Own));
     let (Some(first), Some(last)) = (own.first(), own.last()) else {
         let why = match request.wave {
-            Some(wave) => format!(
-                "none of the selected clusters is in wave {wave} of {}",
-                plan.wave_count()
-            ),
+            Some(wave) => {
+                format!("none of the selected clusters is in wave {wave} of {}", plan.wave_count())
+            }
             None => "none of the selected clusters has to change".to_owned(),
         };
         context.ui.notify(Notice::NothingToDo(&why));
@@ -189,9 +168,7 @@ pub fn roll_out(
         let (cluster, kind) = (*first, TaskKind::Look);
         tasks.carry_out(Task { cluster, kind }, &context.ui.for_cluster());
         let is_contacted = |at: &usize| rollout.scope(*at) != Scope::Unchecked;
-        (0..plan.clusters.len())
-            .filter(is_contacted)
-            .for_each(|at| tasks.ask_for_password(at));
+        (0..plan.clusters.len()).filter(is_contacted).for_each(|at| tasks.ask_for_password(at));
     }
     context.watch_interrupt()?;
     let progress = drive(
@@ -216,10 +193,7 @@ fn leave_clusters_without_run(
     context: &Context,
 ) -> Result<(), Failure> {
     let plan = request.plan;
-    if request
-        .wave
-        .is_some_and(|wave| usize::from(wave) < plan.wave_count())
-    {
+    if request.wave.is_some_and(|wave| usize::from(wave) < plan.wave_count()) {
         return Ok(());
     }
     let names = all_names(plan);
@@ -260,10 +234,8 @@ pub fn compare_rollout(
 ) -> Result<Vec<Outcome<Comparison>>, Failure> {
     let tasks = request.tasks(context)?;
     let mut rollout = new_rollout(&tasks, request)?;
-    let mut progress: Vec<_> = look(&tasks, &mut rollout, context)
-        .into_iter()
-        .enumerate()
-        .collect();
+    let mut progress: Vec<_> =
+        look(&tasks, &mut rollout, context).into_iter().enumerate().collect();
     progress.retain(|(at, _)| rollout.scope(*at) == Scope::Own);
     Ok(tasks.workers.map(&progress, |(at, cluster)| {
         let _turn = tasks.workers.wait_for(&tasks.plan.clusters[*at].occupies);
@@ -295,10 +267,7 @@ fn drive(
 ) -> Vec<Progress> {
     let (started, (sender, receiver)) = (Instant::now(), channel());
     let mut busy = BTreeMap::new();
-    let crashed = |why: String| runbook_fleet::Failure {
-        exit_code: exit::INTERNAL,
-        why,
-    };
+    let crashed = |why: String| runbook_fleet::Failure { exit_code: exit::INTERNAL, why };
     std::thread::scope(|scope| {
         loop {
             let now_s = started.elapsed().as_secs();
@@ -360,10 +329,8 @@ fn warn_about_others(
         let all = all.filter(|(at, c)| rollout.scope(*at) == scope && c.wave < before_wave);
         name_list(&Vec::from_iter(all.map(|(_, cluster)| &cluster.name)), 10)
     };
-    let (unchecked, skipped) = (
-        names(Scope::Unchecked, last_wave),
-        names(Scope::Skipped, usize::MAX),
-    );
+    let (unchecked, skipped) =
+        (names(Scope::Unchecked, last_wave), names(Scope::Skipped, usize::MAX));
     if !unchecked.is_empty() {
         context.warn(format!(
             "these clusters of earlier waves aren't selected, so they aren't checked: {unchecked}"
@@ -435,18 +402,13 @@ fn end_of(
     let (code, message, help) = match rollout.end() {
         Some(End::Done) => return RolloutEnd::Done,
         Some(End::Failed) => {
-            let names: Vec<_> = rollout
-                .failures()
-                .map(|(at, _)| plan.clusters[at].name.as_str())
-                .collect();
+            let names: Vec<_> =
+                rollout.failures().map(|(at, _)| plan.clusters[at].name.as_str()).collect();
             let mut skip = request.skip.clone();
             skip.extend(names.iter().map(|name| (*name).to_owned()));
             (
                 exit::worst(rollout.failures().map(|(_, failure)| failure.exit_code)),
-                format!(
-                    "stopped by {}; nothing new was started after that",
-                    name_list(&names, 10)
-                ),
+                format!("stopped by {}; nothing new was started after that", name_list(&names, 10)),
                 format!(
                     "once that is fixed, {again}. To continue without it, add `--skip {} --reason TEXT`",
                     quoted(&skip.join(","))
@@ -455,9 +417,7 @@ fn end_of(
         }
         Some(End::Interrupted) => (exit::INTERRUPTED, "interrupted".to_owned(), again),
         Some(End::Waiting) | None => {
-            let open = progress
-                .iter()
-                .filter(|cluster| cluster.phase < Phase::Done);
+            let open = progress.iter().filter(|cluster| cluster.phase < Phase::Done);
             let wave = open.map(|cluster| cluster.wave).min().unwrap_or(1);
             return RolloutEnd::Waiting { wave, again };
         }

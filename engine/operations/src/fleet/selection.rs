@@ -52,9 +52,6 @@ pub fn matching(
 fn no_cluster(option: &str, pattern: &str, names: &[&str]) -> Failure {
     Failure::input(
         format!("`{option} {}` matches no cluster", escape(pattern)),
-        format!(
-            "the clusters are {}",
-            escape(&runbook_report::fleet::name_list(names, 20))
-        ),
+        format!("the clusters are {}", escape(&runbook_report::fleet::name_list(names, 20))),
     )
 }

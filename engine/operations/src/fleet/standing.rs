@@ -46,10 +46,7 @@ impl ClusterRun {
     pub async fn standing(&self, context: &Context) -> Result<Standing, Failure> {
         match self.look(context).await? {
             // A run that is just ending has given back its locks, but not yet recorded its end.
-            Standing::Done {
-                problem: Some(_), ..
-            }
-            | Standing::Stalled(_) => {
+            Standing::Done { problem: Some(_), .. } | Standing::Stalled(_) => {
                 tokio::time::sleep(SECOND_LOOK_AFTER).await;
                 self.look(context).await
             }
@@ -60,25 +57,17 @@ impl ClusterRun {
     async fn look(&self, context: &Context) -> Result<Standing, Failure> {
         let observe = || observe_all(&self.cluster, Inquiry::default(), None, context);
         let Observed { view, world, .. } = observe().await?;
-        let hosts = self
-            .keepers
-            .iter()
-            .filter(|host| view.specs.contains_key(*host));
+        let hosts = self.keepers.iter().filter(|host| view.specs.contains_key(*host));
         let survey = Survey::take(&world, hosts.cloned(), &self.lock_name, &self.run).await;
         // Any host may have the only record of a start, or of a failure.
         if let Some(error) = survey.errors().next() {
             return Err(host_failure(error));
         }
         if survey.hosts.is_empty() {
-            return Err(Failure::input(
-                "the inventory no longer has the plan's hosts",
-                None,
-            ));
+            return Err(Failure::input("the inventory no longer has the plan's hosts", None));
         }
         let journal = survey.newest(None).map_err(|error| copy_failure(&error))?;
-        let is_latest = journal
-            .as_ref()
-            .is_none_or(|j| Some(j.state.turn) >= survey.turn());
+        let is_latest = journal.as_ref().is_none_or(|j| Some(j.state.turn) >= survey.turn());
         let of_journal = journal.and_then(|journal| summarize(&journal.records));
         let history = self.history(&world, &survey).await?;
         let own_lines = history.lines().filter(|line| line.run == self.run);
@@ -98,15 +87,9 @@ impl ClusterRun {
                 .values()
                 .flatten()
                 .any(|f| f.lock.as_ref().is_some_and(|l| l.run == self.run));
-            let view = if is_outdated {
-                observe().await?.view
-            } else {
-                view
-            };
+            let view = if is_outdated { observe().await?.view } else { view };
             if let Some(what) = self.missing_effect(&world, &view).await? {
-                return Ok(failed_for_good(format!(
-                    "its change is no longer in effect: {what}"
-                )));
+                return Ok(failed_for_good(format!("its change is no longer in effect: {what}")));
             }
             let later = history.lines().map(|line| line.started_ms / 1000);
             let next_run_s = later.filter(|at_s| *at_s > summary.started_ms / 1000).min();
@@ -191,14 +174,7 @@ async fn unless_overtaken(
     history: &History,
     world: &Arc<RealWorld>,
 ) -> Standing {
-    if !matches!(
-        standing,
-        Standing::Stalled(_)
-            | Standing::Failed {
-                can_resume: true,
-                ..
-            }
-    ) {
+    if !matches!(standing, Standing::Stalled(_) | Standing::Failed { can_resume: true, .. }) {
         return standing;
     }
     let position = &summary.position;
@@ -249,13 +225,8 @@ async fn done(
             let age = |at_s: i64| view.now.saturating_sub(at_s).max(0).unsigned_abs();
             tasks.spawn(std::future::ready(Ok(Ages {
                 host: host.clone(),
-                journal_s: kept
-                    .filter(|kept| kept.turn.is_some())
-                    .map(|kept| age(kept.touched_s)),
-                member_s: view
-                    .runtime(host)
-                    .and_then(Runtime::reported_start_s)
-                    .map(age),
+                journal_s: kept.filter(|kept| kept.turn.is_some()).map(|kept| age(kept.touched_s)),
+                member_s: view.runtime(host).and_then(Runtime::reported_start_s).map(age),
             })));
             continue;
         }
@@ -264,31 +235,20 @@ async fn done(
         let pid = view.facts(host).and_then(|facts| {
             let mut processes = facts.etcd_processes.iter();
             let own = processes.find(|p| p.data_dir.as_ref() == Some(&spec.data_dir));
-            own.map(|process| process.pid)
-                .or(facts.services.get(&spec.unit).map(|s| s.pid))
+            own.map(|process| process.pid).or(facts.services.get(&spec.unit).map(|s| s.pid))
         });
         let journal = journal.cloned().unwrap_or_default();
         tasks.spawn(ages(world.clone(), host.clone(), journal, pid.unwrap_or(0)));
     }
-    let all = tasks
-        .join_all()
-        .await
-        .into_iter()
-        .collect::<Result<Vec<_>, _>>()?;
+    let all = tasks.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?;
     let of_journals = all.iter().filter_map(|ages| ages.journal_s).min();
     let of_history = next_run_s.map(|at_s| view.now.saturating_sub(at_s).max(0).unsigned_abs());
     let Some(age_s) = of_journals.or(of_history) else {
-        return Err(Failure::input(
-            "its hosts don't show when its run ended",
-            None,
-        ));
+        return Err(Failure::input("its hosts don't show when its run ended", None));
     };
-    let starts = all.into_iter().filter_map(|ages| {
-        Some(Restart {
-            host: ages.host.to_string(),
-            age_s: ages.member_s?,
-        })
-    });
+    let starts = all
+        .into_iter()
+        .filter_map(|ages| Some(Restart { host: ages.host.to_string(), age_s: ages.member_s? }));
     let latest = starts.min_by_key(|start| start.age_s);
     Ok(Standing::Done {
         age_s,
@@ -317,10 +277,7 @@ async fn ages(
         }],
         ..ProbeRequest::default()
     };
-    let facts = world
-        .probe(&host, &request)
-        .await
-        .map_err(|error| host_failure(&error))?;
+    let facts = world.probe(&host, &request).await.map_err(|error| host_failure(&error))?;
     let Some((_, ProgramEnd::Succeeded { output })) = facts.programs.last() else {
         return Err(Failure::input(
             format!("`{host}` couldn't say how long its member has run"),
@@ -333,11 +290,7 @@ async fn ages(
         let seconds = word.parse::<i64>().ok()?;
         Some(seconds.max(0).unsigned_abs())
     });
-    Ok(Ages {
-        host,
-        journal_s: seconds.next().flatten(),
-        member_s: seconds.next().flatten(),
-    })
+    Ok(Ages { host, journal_s: seconds.next().flatten(), member_s: seconds.next().flatten() })
 }
 
 /// None if all members are healthy, and there is no alarm.
@@ -352,14 +305,7 @@ fn problem(view: &View) -> Option<String> {
     };
     let quorum = view.quorum();
     let is_whole = quorum.healthy == quorum.voters && view.has_quorum() == Some(true);
-    let count = || {
-        format!(
-            "{} of {} members are healthy",
-            quorum.healthy, quorum.voters
-        )
-    };
+    let count = || format!("{} of {} members are healthy", quorum.healthy, quorum.voters);
     let mut members = view.cluster.members.iter();
-    members
-        .find_map(of_member)
-        .or_else(|| (!is_whole).then(count))
+    members.find_map(of_member).or_else(|| (!is_whole).then(count))
 }

@@ -52,10 +52,7 @@ impl<'a> Tasks<'a> {
         context: &Context,
     ) -> Result<Self, Failure> {
         let is_machine = |name: &&String| !name.starts_with("lock ");
-        let hosts = plan
-            .clusters
-            .iter()
-            .map(|c| c.occupies.iter().filter(is_machine).count());
+        let hosts = plan.clusters.iter().map(|c| c.occupies.iter().filter(is_machine).count());
         Ok(Self {
             plan,
             saved_plans,
@@ -63,11 +60,7 @@ impl<'a> Tasks<'a> {
             origin,
             workers: Workers::new(None, hosts.max().unwrap_or(0), context)?,
             runs: plan.clusters.iter().map(|_| OnceLock::new()).collect(),
-            has_finished: plan
-                .clusters
-                .iter()
-                .map(|_| AtomicBool::new(false))
-                .collect(),
+            has_finished: plan.clusters.iter().map(|_| AtomicBool::new(false)).collect(),
         })
     }
 
@@ -158,21 +151,13 @@ impl<'a> Tasks<'a> {
                     self.has_finished[at].store(true, Ordering::Relaxed);
                     Ok(())
                 }
-                end => Err(Failure::with_message(
-                    end.exit_code(),
-                    describe_end(&end),
-                    None,
-                )),
+                end => Err(Failure::with_message(end.exit_code(), describe_end(&end), None)),
             }
         });
-        let failure = outcome
-            .result
-            .as_ref()
-            .err()
-            .map(|failure| runbook_fleet::Failure {
-                exit_code: failure.code,
-                why: summary_of(failure),
-            });
+        let failure = outcome.result.as_ref().err().map(|failure| runbook_fleet::Failure {
+            exit_code: failure.code,
+            why: summary_of(failure),
+        });
 
         let report = match (task.kind, failure) {
             (TaskKind::Look, Some(failure)) => Report::Seen(Standing::Unknown(failure.why)),
@@ -193,8 +178,7 @@ impl<'a> Tasks<'a> {
     fn start(&self, at: usize, run: &ClusterRun, context: &Context) -> Result<RunEnd, Failure> {
         context.check_not_interrupted()?;
         forget_attempt(&run.run, context)?;
-        self.open(at, context)?
-            .start(StartOptions::UNATTENDED, context)
+        self.open(at, context)?.start(StartOptions::UNATTENDED, context)
     }
 
     async fn run_check(
@@ -209,10 +193,7 @@ impl<'a> Tasks<'a> {
             .args(["-c", program])
             .env("RUNBOOK_CLUSTER", name)
             .env("RUNBOOK_GROUP", &cluster.group)
-            .env(
-                "RUNBOOK_INVENTORY",
-                cluster.inventory.sources(context).join("\u{1f}"),
-            )
+            .env("RUNBOOK_INVENTORY", cluster.inventory.sources(context).join("\u{1f}"))
             .stdin(Stdio::null())
             .kill_on_drop(true);
         let why = match tokio::time::timeout(CHECK_LIMIT, command.output()).await {
@@ -235,23 +216,14 @@ impl<'a> Tasks<'a> {
 
 fn continue_run(run: &ClusterRun, context: &Context) -> Result<RunEnd, Failure> {
     forget_attempt(&run.run, context)?;
-    let ClusterRequest {
-        inventory,
-        connection,
-        group,
-    } = run.cluster.clone();
+    let ClusterRequest { inventory, connection, group } = run.cluster.clone();
     let hosts = RunHosts {
         inventory: inventory.inventory,
         group: Some(group),
         connection,
         variables: inventory.variables,
     };
-    Ok(resume_run(
-        &RunRequest::confirmed(&run.run, hosts),
-        ResumeOptions::default(),
-        context,
-    )?
-    .end)
+    Ok(resume_run(&RunRequest::confirmed(&run.run, hosts), ResumeOptions::default(), context)?.end)
 }
 
 /// Removes the journal of a start that never got a lock, because another process or run had it.
@@ -262,10 +234,7 @@ fn forget_attempt(run: &str, context: &Context) -> Result<(), Failure> {
     let Ok((_held, records)) = runs.open(run) else {
         return Ok(());
     };
-    if !records
-        .iter()
-        .any(|r| matches!(r.event, Event::Locked { .. }))
-    {
+    if !records.iter().any(|r| matches!(r.event, Event::Locked { .. })) {
         let journal = runs.path(run).map_err(|error| Failure::journal(&error))?;
         std::fs::remove_dir_all(runbook_text::file::dir_of(&journal))
             .map_err(Failure::unwritable_state)?;

@@ -85,11 +85,7 @@ impl Workers {
         work: impl FnOnce(&Context) -> Result<T, Failure>,
     ) -> Outcome<T> {
         let result = work(&self.context.for_cluster(name, ui.clone()));
-        Outcome {
-            name: name.to_owned(),
-            result,
-            transcript: ui.take_transcript(),
-        }
+        Outcome { name: name.to_owned(), result, transcript: ui.take_transcript() }
     }
 }
 

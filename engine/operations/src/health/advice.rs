@@ -75,15 +75,9 @@ pub fn plan_remedy(
             // All other runs would stop or change a member.
             let mut candidates = remedies(view, findings, tried).candidates;
             candidates.retain(|remedy| remedy.job.is_online());
-            Remedies {
-                candidates,
-                ..Remedies::default()
-            }
+            Remedies { candidates, ..Remedies::default() }
         }
-        (Some(task), _) => Remedies {
-            task: Some(task),
-            ..Remedies::default()
-        },
+        (Some(task), _) => Remedies { task: Some(task), ..Remedies::default() },
         (None, None) => remedies(view, findings, tried),
     };
     if allowed.has_failed {
@@ -115,17 +109,12 @@ fn plan_remedies(
 
     let rival = selection.rival.clone();
     let found = copy_list(view).into_iter().map(|copy| {
-        let usable = copy
-            .argument
-            .iter()
-            .find(|argument| is_usable(argument, view));
+        let usable = copy.argument.iter().find(|argument| is_usable(argument, view));
         let command = usable.map(|argument| examination.repair_with(argument, context).to_string());
         FoundCopy::new(copy, command, view.now)
     });
-    let mut advice = Advice {
-        found: found.collect(),
-        ..Advice::new(selection, view, findings, &options)
-    };
+    let mut advice =
+        Advice { found: found.collect(), ..Advice::new(selection, view, findings, &options) };
     if let Some(shell) = task_command {
         advice.steps = NextSteps {
             tasks: advice.task.iter().map(Task::from).collect(),
@@ -146,9 +135,7 @@ pub(crate) fn plan_choice(
 ) -> Result<PlannedRun, Failure> {
     let why = match try_remedy(examination, remedy, allowed, context) {
         Ok((planned, needed))
-            if needed
-                .iter()
-                .all(|(name, _)| allowed.overrides.iter().any(|own| own == name)) =>
+            if needed.iter().all(|(name, _)| allowed.overrides.iter().any(|own| own == name)) =>
         {
             return Ok(planned);
         }
@@ -198,18 +185,10 @@ fn blind_spot(examination: &Examination) -> Option<String> {
 }
 
 fn request_for(examination: &Examination, remedy: &Remedy, allowed: &Allowed) -> RunbookRequest {
-    let names = remedy
-        .may_override
-        .iter()
-        .map(|(name, _)| (*name).to_owned());
-    let mut request = examination
-        .cluster
-        .with_runbook(format!("{EMBEDDED}{}", remedy.job.runbook()));
-    request
-        .inventory
-        .variables
-        .extra
-        .extend(examination.arguments_for(remedy));
+    let names = remedy.may_override.iter().map(|(name, _)| (*name).to_owned());
+    let mut request =
+        examination.cluster.with_runbook(format!("{EMBEDDED}{}", remedy.job.runbook()));
+    request.inventory.variables.extra.extend(examination.arguments_for(remedy));
     request.overrides = names
         .chain([WITHOUT_HOOKS.to_owned()])
         .filter(|name| allowed.overrides.contains(name))
@@ -276,9 +255,7 @@ pub(super) fn first_problem(failure: Failure) -> String {
     let Some(report) = failure.reports.into_iter().next() else {
         return "it can't be planned".to_owned();
     };
-    report
-        .help()
-        .map_or_else(|| report.to_string(), |help| format!("{report}; {help}"))
+    report.help().map_or_else(|| report.to_string(), |help| format!("{report}; {help}"))
 }
 
 fn advised(

@@ -23,10 +23,7 @@ pub struct BackupJobs {
 impl BackupJobs {
     /// The time of the latest backup that the store doesn't show.
     pub fn newest_elsewhere(&self) -> Option<i64> {
-        self.elsewhere
-            .iter()
-            .filter_map(|job| job.succeeded_at)
-            .max()
+        self.elsewhere.iter().filter_map(|job| job.succeeded_at).max()
     }
 }
 
@@ -47,11 +44,6 @@ pub fn find(examination: &Examination, context: &Context) -> Result<BackupJobs, 
             .is_ok_and(|(backups, _)| is_url(backups.store().place()))
     };
     let sees_bucket = was_read && is_bucket();
-    let (in_store, elsewhere) = jobs
-        .into_iter()
-        .partition(|job| sees_bucket && !job.has_claim);
-    Ok(BackupJobs {
-        in_store,
-        elsewhere,
-    })
+    let (in_store, elsewhere) = jobs.into_iter().partition(|job| sees_bucket && !job.has_claim);
+    Ok(BackupJobs { in_store, elsewhere })
 }

@@ -43,10 +43,7 @@ pub fn read(
     let newest_at = listing.as_ref().map(newest);
     let newest_at = newest_at.filter(|at| *at > 0 || settings.store.is_some());
     let limit = Timestamp::now().as_second() + CLOCK_TOLERANCE_S;
-    let noted = failures
-        .into_iter()
-        .filter(|at| at.as_second() <= limit)
-        .max();
+    let noted = failures.into_iter().filter(|at| at.as_second() <= limit).max();
     let proven = proven_restores(context);
     let proof = last_in_store(&proven, &store).map(|(_, proof)| proof);
     let unusable = listing.iter().flat_map(Listing::newer_unusable).next();
@@ -64,30 +61,18 @@ pub fn read(
         restore_ms: proof.and_then(|proof| proof.estimate_ms),
         ..BackupStatus::default()
     };
-    (
-        status,
-        listing.map_or_else(Vec::new, |listing| {
-            to_compare(listing, &keys, seen, is_patient)
-        }),
-    )
+    (status, listing.map_or_else(Vec::new, |listing| to_compare(listing, &keys, seen, is_patient)))
 }
 
 /// For settings that don't even say which store it is.
 pub fn unreadable(failure: &Failure) -> BackupStatus {
-    BackupStatus {
-        unreadable: Some(summary_of(failure)),
-        ..BackupStatus::default()
-    }
+    BackupStatus { unreadable: Some(summary_of(failure)), ..BackupStatus::default() }
 }
 
 /// The times of failed attempts are known even to a user who may not read the backups.
 fn list(backups: &Backups, waits: bool) -> (Result<Listing, BackupError>, Vec<Timestamp>) {
     let ask = |backups: &Backups| Ok((backups.failures()?, backups.list_recent()));
-    let answer = if waits {
-        ask(backups)
-    } else {
-        backups.promptly(ask)
-    };
+    let answer = if waits { ask(backups) } else { backups.promptly(ask) };
     match answer {
         Ok((failures, listing)) => (listing, failures),
         Err(error) => (Err(error), Vec::new()),

@@ -65,12 +65,7 @@ pub(super) fn advise(
 }
 
 fn with_task(task: String, procedure: Option<Procedure>) -> Advice {
-    Advice {
-        steps: NextSteps::task(&task),
-        task: Some(task),
-        procedure,
-        ..Advice::default()
-    }
+    Advice { steps: NextSteps::task(&task), task: Some(task), procedure, ..Advice::default() }
 }
 
 fn rebuild_from(
@@ -124,10 +119,7 @@ fn verify(
     fetch_for_cluster(name, world.backup_keys(), &examination.cluster, context)
         .map_err(first_problem)?;
     let read = async {
-        Ok((
-            world.snapshot(name, None).await,
-            world.snapshot_key_names(name, BOOTSTRAP).await,
-        ))
+        Ok((world.snapshot(name, None).await, world.snapshot_key_names(name, BOOTSTRAP).await))
     };
     let (facts, tokens) = context.block_on(read).map_err(first_problem)?;
     if !facts.refused.is_empty() {
@@ -150,10 +142,7 @@ fn choose_server<'v>(
     let fits = |host: &&HostName| {
         server(host, view).is_some_and(|server| {
             tokens.is_empty()
-                || server
-                    .token_digest
-                    .as_ref()
-                    .is_some_and(|own| tokens.contains(own))
+                || server.token_digest.as_ref().is_some_and(|own| tokens.contains(own))
         })
     };
     let lacks_file =
@@ -165,9 +154,8 @@ fn choose_server<'v>(
 
 fn place_of<'a>(name: &SnapshotName, host: &'a HostName, is_k0s: bool) -> SnapshotPlace<'a> {
     let is_own_archive = is_k0s && name.ends_with(".tar.gz") && name.contains("k0s_backup");
-    let is_packed = PACKED
-        .iter()
-        .any(|ending| name.ends_with(ending) || name.contains(&format!("{ending}/")));
+    let is_packed =
+        PACKED.iter().any(|ending| name.ends_with(ending) || name.contains(&format!("{ending}/")));
     let (path, transfer) = match name.on_host() {
         _ if is_packed && !is_own_archive => (COPY.to_owned(), Some("unpack the snapshot in")),
         Some(file) if file.host == host.as_str() => (file.path.clone(), None),

@@ -93,10 +93,7 @@ impl Examination {
             return Ok(ClientTrial::default());
         };
         context.block_on(async {
-            Ok(self
-                .world
-                .try_as_client(&self.view.specs[host], may_write)
-                .await)
+            Ok(self.world.try_as_client(&self.view.specs[host], may_write).await)
         })
     }
 
@@ -116,22 +113,17 @@ impl Examination {
 
     pub fn request(&self) -> ClusterRequest {
         let mut request = self.named_cluster();
-        request.inventory.variables.extra.extend(
-            self.given
-                .iter()
-                .map(|(name, value)| as_extra(&format!("{name}={value}"))),
-        );
+        request
+            .inventory
+            .variables
+            .extra
+            .extend(self.given.iter().map(|(name, value)| as_extra(&format!("{name}={value}"))));
         request
     }
 
     /// The remedy's own values for `-e`, and the operator's.
     pub(super) fn arguments_for(&self, remedy: &Remedy) -> Vec<String> {
-        let mut values: Vec<_> = remedy
-            .job
-            .arguments()
-            .iter()
-            .map(|pair| as_extra(pair))
-            .collect();
+        let mut values: Vec<_> = remedy.job.arguments().iter().map(|pair| as_extra(pair)).collect();
         if let (Job::Restore { .. }, Some(value)) = (&remedy.job, self.given.get(LEASES)) {
             values.push(format!("{LEASES}={value}"));
         }
@@ -173,9 +165,7 @@ pub fn examine(
 
 /// Work through kubectl takes seconds, so it is shown. On hosts, ssh or sudo may ask a question meanwhile.
 pub(super) fn activity_on_pods(what: &'static str, view: &View) -> Option<Activity> {
-    view.platform()
-        .uses_kubernetes_api()
-        .then(|| Activity::start(what, 0))
+    view.platform().uses_kubernetes_api().then(|| Activity::start(what, 0))
 }
 
 async fn add_evidence(world: &Arc<RealWorld>, view: &mut View, is_deep: bool) {
@@ -226,16 +216,10 @@ async fn observe_and_diagnose(
     let mut request = request.clone();
     let mut given = request.inventory.variables.take(&KEPT_BY_REPAIR);
     given.retain(|name, value| name != SNAPSHOT || value != "latest");
-    let inquiry = Inquiry {
-        query,
-        has_vitals: true,
-    };
+    let inquiry = Inquiry { query, has_vitals: true };
     let snapshot = given.get(SNAPSHOT).map(String::as_str);
-    let Observed {
-        mut cluster,
-        mut view,
-        world,
-    } = observe_all(&request, inquiry, snapshot, context).await?;
+    let Observed { mut cluster, mut view, world } =
+        observe_all(&request, inquiry, snapshot, context).await?;
     given.append(&mut cluster.inventory.variables.take(&[DATA_COPY]));
     let answering = view.specs.keys().filter(|host| view.answers(host)).count();
     let unconfirmed = (answering == 1 && is_one_address(&request.inventory, context))
@@ -243,10 +227,7 @@ async fn observe_and_diagnose(
     let request = &cluster;
     view.unfinished = unfinished_run(&world, &view)
         .await
-        .map(|run| UnfinishedRun {
-            flags: request.flags(context),
-            ..run
-        });
+        .map(|run| UnfinishedRun { flags: request.flags(context), ..run });
     let seen = seen_since(started, &view);
     let mut waits = depth == Depth::Deep;
     let backups = loop {
@@ -278,30 +259,15 @@ async fn observe_and_diagnose(
         context.skip_warning(stops);
     }
     let findings = diagnose_with_prefixes(&mut view, &world, depth).await;
-    Ok(Examination {
-        cluster,
-        unconfirmed,
-        given,
-        world,
-        depth,
-        view,
-        findings,
-        backups,
-    })
+    Ok(Examination { cluster, unconfirmed, given, world, depth, view, findings, backups })
 }
 
 fn seen_since(started: Timestamp, view: &View) -> Seen {
     // Without quorum, no backup can be ahead of the view because of writes since.
     let revisions = view.cluster.serving().map(|(_, status)| status.revision);
     match revisions.max().filter(|_| view.quorum().holds()) {
-        Some(revision) => Seen {
-            at: started,
-            revision,
-        },
-        None => Seen {
-            at: Timestamp::MAX,
-            revision: 0,
-        },
+        Some(revision) => Seen { at: started, revision },
+        None => Seen { at: Timestamp::MAX, revision: 0 },
     }
 }
 
@@ -313,10 +279,7 @@ async fn diagnose_with_prefixes(
 ) -> Vec<Finding> {
     let began = std::time::Instant::now();
     let mut findings = diagnose(view);
-    if findings
-        .iter()
-        .any(|found| matches!(found.cause, Cause::Nospace | Cause::NearQuota))
-    {
+    if findings.iter().any(|found| matches!(found.cause, Cause::Nospace | Cause::NearQuota)) {
         let counted = count_records(world, view, depth).await;
         view.history = counted.as_ref().ok().map(|counted| history(counted, view));
         view.largest_prefixes = Some(counted.map(|counted| largest_prefixes(&counted)));
@@ -348,28 +311,18 @@ fn read_backups(
 ) -> Option<(BackupStatus, Vec<KnownBackup>)> {
     let inventory = read(&request.inventory, context).ok()?;
     let sources = &request.inventory.sources(context);
-    let found = backups::of_group(
-        sources,
-        &inventory,
-        &request.group,
-        &request.connection,
-        context,
-    );
+    let found =
+        backups::of_group(sources, &inventory, &request.group, &request.connection, context);
     let (backups, settings) = match found {
         Ok(found) => found?,
         Err(failure) => return Some((backup_status::unreadable(&failure), Vec::new())),
     };
-    Some(backup_status::read(
-        backups, &settings, seen, is_patient, waits, context,
-    ))
+    Some(backup_status::read(backups, &settings, seen, is_patient, waits, context))
 }
 
 /// etcd has no call for sizes, so this takes a snapshot, from a follower if there is one.
 async fn count_records(world: &RealWorld, view: &View, depth: Depth) -> Result<Census, String> {
-    let voters = view
-        .cluster
-        .serving()
-        .filter(|(_, status)| !status.is_learner);
+    let voters = view.cluster.serving().filter(|(_, status)| !status.is_learner);
     let (host, status) = voters
         .min_by_key(|(_, status)| status.leader == status.member_id)
         .ok_or("no voter responds")?;
@@ -391,19 +344,13 @@ fn history(counted: &Census, view: &View) -> History {
     History {
         bytes: counted.history.bytes(),
         bytes_of_keys: counted.live.bytes(),
-        revisions: counted
-            .revision
-            .abs_diff(compacted.max(counted.first_revision)),
+        revisions: counted.revision.abs_diff(compacted.max(counted.first_revision)),
     }
 }
 
 fn largest_prefixes(counted: &Census) -> Vec<(String, u64)> {
     let named = |usage: &runbook_snapshot::PrefixUsage| {
-        let name = if usage.prefix.is_empty() {
-            "(keys without `/`)"
-        } else {
-            &usage.prefix
-        };
+        let name = if usage.prefix.is_empty() { "(keys without `/`)" } else { &usage.prefix };
         (name.to_owned(), usage.live.bytes() + usage.history.bytes())
     };
     counted.prefixes.iter().take(3).map(named).collect()

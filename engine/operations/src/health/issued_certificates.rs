@@ -53,9 +53,7 @@ pub fn find(spec: &MemberSpec) -> Vec<IssuedCertificate> {
     let read = |file: PathBuf| {
         let name = file.file_name()?.to_str()?;
         // The other files are for clients that `rotate-ca` renews by itself.
-        let client = name
-            .strip_suffix(".crt")
-            .filter(|name| name.contains('@'))?;
+        let client = name.strip_suffix(".crt").filter(|name| name.contains('@'))?;
         let pem = fs::read_to_string(&file).ok()?;
         let info = inspect(&pem).ok()?;
         Some(IssuedCertificate {
@@ -66,10 +64,7 @@ pub fn find(spec: &MemberSpec) -> Vec<IssuedCertificate> {
             file,
         })
     };
-    let entries = fs::read_dir(layout.clients_dir())
-        .into_iter()
-        .flatten()
-        .flatten();
+    let entries = fs::read_dir(layout.clients_dir()).into_iter().flatten().flatten();
     let mut all: Vec<_> = entries.filter_map(|entry| read(entry.path())).collect();
     all.sort_by(|one, other| one.client.cmp(&other.client));
     all

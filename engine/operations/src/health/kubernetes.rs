@@ -62,10 +62,7 @@ pub fn check(
             is_locked_out: false,
         }));
     }
-    let hosts: Vec<_> = expired
-        .iter()
-        .filter_map(|found| found.host.as_ref())
-        .collect();
+    let hosts: Vec<_> = expired.iter().filter_map(|found| found.host.as_ref()).collect();
     // On a host of an external etcd, the file may be a leftover.
     let is_in_use = hosts.iter().any(|host| servers[*host] != ApiServer::Absent);
     Ok(Some(KubernetesState {
@@ -105,10 +102,7 @@ fn hosts_in<'a>(
     servers: &'a BTreeMap<HostName, ApiServer>,
     state: &ApiServer,
 ) -> Vec<&'a HostName> {
-    servers
-        .keys()
-        .filter(|host| servers[*host] == *state)
-        .collect()
+    servers.keys().filter(|host| servers[*host] == *state).collect()
 }
 
 fn names(hosts: &[&HostName]) -> String {

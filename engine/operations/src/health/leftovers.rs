@@ -51,10 +51,7 @@ async fn find_unneeded(examination: &Examination, context: &Context) -> Vec<Left
     if places.is_empty() {
         return Vec::new();
     }
-    let responding = view
-        .specs
-        .values()
-        .filter(|spec| view.facts(&spec.host).is_some());
+    let responding = view.specs.values().filter(|spec| view.facts(&spec.host).is_some());
     let hosts = responding.map(|spec| (spec.host.clone(), spec.cluster.clone()));
     let history = History::read(world, hosts.collect()).await;
     let known = history.runs();
@@ -67,9 +64,7 @@ async fn find_unneeded(examination: &Examination, context: &Context) -> Vec<Left
             continue;
         };
         // All clusters with local members share the control node's /var/tmp.
-        let connection = host
-            .as_ref()
-            .and_then(|host| world.settings().connections.get(host));
+        let connection = host.as_ref().and_then(|host| world.settings().connections.get(host));
         let is_local = connection.is_some_and(|it| matches!(it.transport, Transport::Local));
         if line.is_none() && is_local && path.starts_with(&format!("/var/tmp/runbook-{run}")) {
             continue;
@@ -100,10 +95,7 @@ async fn find_unneeded(examination: &Examination, context: &Context) -> Vec<Left
 
 pub(super) const fn has_ended(run: &RunSummary) -> bool {
     run.unlocked_by.is_some()
-        || matches!(
-            run.end,
-            Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. })
-        )
+        || matches!(run.end, Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. }))
 }
 
 /// For a run that isn't in the cluster's history, such as a rehearsal.
@@ -120,13 +112,8 @@ async fn writer_by_journal(
     if survey.answers().any(|(_, kept)| kept.lock.is_some()) {
         return Writer::MayContinue;
     }
-    let on_hosts = survey
-        .newest_sound(None)
-        .and_then(|journal| summarize(&journal.records));
-    let here = runs_dir(context)
-        .read(run)
-        .ok()
-        .and_then(|records| summarize(&records));
+    let on_hosts = survey.newest_sound(None).and_then(|journal| summarize(&journal.records));
+    let here = runs_dir(context).read(run).ok().and_then(|records| summarize(&records));
     match (on_hosts, here) {
         (None, Some(run)) if run.cluster != cluster => Writer::OfOtherCluster,
         (Some(run), _) | (None, Some(run)) if has_ended(&run) => Writer::Ended,
@@ -164,9 +151,7 @@ async fn list_files(examination: &Examination, context: &Context) -> BTreeSet<Pl
         let end = facts.ok().and_then(|mut facts| facts.programs.pop());
         let Some((_, ProgramEnd::Succeeded { output })) = end else {
             if context.is_verbose() {
-                context.warn(format!(
-                    "`{host}` couldn't be searched for leftover snapshots"
-                ));
+                context.warn(format!("`{host}` couldn't be searched for leftover snapshots"));
             }
             continue;
         };
@@ -176,9 +161,7 @@ async fn list_files(examination: &Examination, context: &Context) -> BTreeSet<Pl
             path.starts_with("/var/tmp/runbook-") && !names(&host) && view.specs.keys().any(names)
         };
         let output = String::from_utf8_lossy(&output);
-        let paths = output
-            .split_terminator('\0')
-            .filter(|path| !is_of_other(path));
+        let paths = output.split_terminator('\0').filter(|path| !is_of_other(path));
         places.extend(paths.map(|path| (Some(host.clone()), path.to_owned())));
     }
     places

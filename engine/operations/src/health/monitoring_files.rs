@@ -30,10 +30,7 @@ pub fn record<'a>(
     members: impl Iterator<Item = &'a MemberSpec>,
     context: &Context,
 ) -> std::io::Result<()> {
-    let mut record = Record {
-        file: std::path::absolute(file)?,
-        clusters: BTreeMap::new(),
-    };
+    let mut record = Record { file: std::path::absolute(file)?, clusters: BTreeMap::new() };
     for spec in members {
         let cluster = record.clusters.entry(spec.cluster.clone()).or_default();
         cluster.insert(spec.name.clone(), spec.client_url());
@@ -70,10 +67,7 @@ fn is_same_cluster(members: &Members, plan: &Plan) -> bool {
 
 fn after(before: &Members, plan: &Plan) -> Members {
     let mut members = before.clone();
-    let changes: Vec<_> = plan
-        .actions()
-        .filter(|planned| planned.may_change())
-        .collect();
+    let changes: Vec<_> = plan.actions().filter(|planned| planned.may_change()).collect();
     for planned in &changes {
         if let Some(name) = planned.action.removed_member() {
             members.remove(name);
@@ -84,9 +78,7 @@ fn after(before: &Members, plan: &Plan) -> Members {
     }
     if !plan.is_backup() && !changes.is_empty() {
         for spec in plan.members.values() {
-            members
-                .entry(spec.name.clone())
-                .and_modify(|url| *url = spec.client_url());
+            members.entry(spec.name.clone()).and_modify(|url| *url = spec.client_url());
         }
     }
     members

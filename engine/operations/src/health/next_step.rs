@@ -92,9 +92,7 @@ pub(super) fn complete(
 fn status_of_all(other: &OtherCluster, examination: &Examination, context: &Context) -> Command {
     with_missing_flags(examination, context).unwrap_or_else(|| {
         let own = examination.view.specs.keys().map(ToString::to_string);
-        let all = examination
-            .request()
-            .with_hosts(own.chain(other.addresses.clone()));
+        let all = examination.request().with_hosts(own.chain(other.addresses.clone()));
         STATUS.on(all.flags(context))
     })
 }
@@ -123,9 +121,7 @@ fn with_moved_hosts(examination: &Examination, context: &Context) -> Option<Comm
     if !is_list(&examination.cluster.inventory, context) {
         return None;
     }
-    let moved = examination
-        .request()
-        .with_hosts(&moved_hosts(&examination.view)?);
+    let moved = examination.request().with_hosts(&moved_hosts(&examination.view)?);
     Some(REPAIR.on(moved.flags(context)))
 }
 
@@ -157,10 +153,8 @@ fn with_missing_flags(examination: &Examination, context: &Context) -> Option<Co
 /// The flags with which the operator's command would see more.
 pub(super) fn missing_flags(examination: &Examination, context: &Context) -> Vec<&'static str> {
     let (view, connection) = (&examination.view, &examination.cluster.connection);
-    let needs_password = view
-        .hosts
-        .values()
-        .any(|answer| matches!(answer, Err(HostError::SudoPassword { .. })));
+    let needs_password =
+        view.hosts.values().any(|answer| matches!(answer, Err(HostError::SudoPassword { .. })));
     let lacks_certificate = context.lacks_host_certificate();
     let hides_data = |host| {
         let is_denied = matches!(
@@ -189,9 +183,7 @@ pub(super) fn host_commands(
     let inventory = read(&cluster.inventory, context).ok()?;
     let typed = |finding: &Finding| {
         let (host, command) = (finding.host.as_ref()?, finding.command.as_ref()?);
-        let connection = connections(&inventory, [host], &cluster.connection)
-            .ok()?
-            .remove(host)?;
+        let connection = connections(&inventory, [host], &cluster.connection).ok()?.remove(host)?;
         on_host(&connection, command)
     };
     // Settings are corrected before a kubelet starts anything with them.
@@ -201,11 +193,7 @@ pub(super) fn host_commands(
 
 /// None for a pod, or if the login has a secret.
 fn on_host(connection: &Connection, command: &str) -> Option<String> {
-    let sudo = if connection.r#become.is_some() {
-        "sudo "
-    } else {
-        ""
-    };
+    let sudo = if connection.r#become.is_some() { "sudo " } else { "" };
     let command = format!("{sudo}{}", command.replace(" && ", &format!(" && {sudo}")));
     match connection.transport {
         Transport::Local => return Some(command),
@@ -214,19 +202,13 @@ fn on_host(connection: &Connection, command: &str) -> Option<String> {
     }
     let mut words = vec![connection.ssh_program.as_deref().unwrap_or("ssh"), "-t"];
     let port = connection.port.map(|port| port.to_string());
-    for (flag, value) in [
-        ("-p", &port),
-        ("-l", &connection.user),
-        ("-i", &connection.private_key_file),
-    ] {
+    for (flag, value) in
+        [("-p", &port), ("-l", &connection.user), ("-i", &connection.private_key_file)]
+    {
         words.extend(value.iter().flat_map(|value| [flag, value]));
     }
     words.extend(
-        connection
-            .ssh_args
-            .iter()
-            .chain([&connection.address, &command])
-            .map(String::as_str),
+        connection.ssh_args.iter().chain([&connection.address, &command]).map(String::as_str),
     );
     Some(words.into_iter().map(quoted).collect::<Vec<_>>().join(" "))
 }

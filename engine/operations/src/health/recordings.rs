@@ -35,10 +35,7 @@ const LIVE_DIR: &str = "RUNBOOK_TEST_RECORD";
 /// Stands for the operator's directory in recordings and reports.
 const DIR: &str = "$DIR";
 /// Line breaks would depend on the length of that directory's path.
-const UNWRAPPED: Style = Style {
-    color: false,
-    width: 10_000,
-};
+const UNWRAPPED: Style = Style { color: false, width: 10_000 };
 
 macro_rules! layouts {
     ($($layout:ident: $($state:ident),*;)*) => {$(
@@ -158,11 +155,7 @@ struct Operator {
 
 impl Operator {
     fn new(layout: &'static str, is_live: bool, answers: Answers, dir: PathBuf) -> Self {
-        let recording = Arc::new(Recording {
-            layout,
-            is_live,
-            answers: Mutex::new(answers),
-        });
+        let recording = Arc::new(Recording { layout, is_live, answers: Mutex::new(answers) });
         Self { dir, recording }
     }
 
@@ -253,9 +246,7 @@ fn check_way_forward(mut view: View) {
     for _ in 0..2 {
         let findings = diagnose(&view);
         let found = remedies(&view, &findings, &[]);
-        let has_task = findings
-            .iter()
-            .any(|one| one.task.is_some() && one.cause != Cause::Crashes);
+        let has_task = findings.iter().any(|one| one.task.is_some() && one.cause != Cause::Crashes);
         assert!(
             findings.is_empty()
                 || has_task
@@ -263,20 +254,9 @@ fn check_way_forward(mut view: View) {
                 || !found.choices.is_empty(),
             "{findings:?}"
         );
-        for log in view
-            .hosts
-            .values_mut()
-            .flatten()
-            .map(|facts| &mut facts.log)
-        {
-            let own = log
-                .lines
-                .iter_mut()
-                .filter(|line| line.speaker == Speaker::Etcd);
-            for line in own
-                .map(|line| &mut line.text)
-                .chain(&mut log.notable)
-                .chain(&mut log.tail)
+        for log in view.hosts.values_mut().flatten().map(|facts| &mut facts.log) {
+            let own = log.lines.iter_mut().filter(|line| line.speaker == Speaker::Etcd);
+            for line in own.map(|line| &mut line.text).chain(&mut log.notable).chain(&mut log.tail)
             {
                 *line = "the moon is full".to_owned();
             }
@@ -298,12 +278,7 @@ fn check_kind_without_processes(view: &View) {
         let kind = |view: &View| {
             let found = view.installation_on_host(host)?;
             let runtime = std::mem::discriminant(&found.runtime);
-            Some((
-                format!("{runtime:?}"),
-                found.distribution(),
-                found.tool(),
-                found.is_blank(),
-            ))
+            Some((format!("{runtime:?}"), found.distribution(), found.tool(), found.is_blank()))
         };
         assert_eq!(kind(&stopped), kind(view), "{host}");
     }
@@ -390,11 +365,7 @@ fn step_lines(step: &PlanStep) -> Vec<String> {
     }
     groups.retain(|(_, changes)| !changes.is_empty());
     let text = |(hosts, changes): (Vec<&str>, String)| match hosts[..] {
-        [host] => format!(
-            "{}: {host}\n  {}",
-            step.title,
-            changes.replace("HOST", host)
-        ),
+        [host] => format!("{}: {host}\n  {}", step.title, changes.replace("HOST", host)),
         _ => format!("{}: {}\n  {changes}", step.title, hosts.join(", ")),
     };
     groups.into_iter().map(text).collect()

@@ -85,11 +85,7 @@ impl Trials for RealTrials<'_> {
 
     fn plan_again(&mut self, variables: &[String], overrides: &[String]) -> Outcome {
         let mut request = self.request.clone();
-        request
-            .inventory
-            .variables
-            .extra
-            .extend_from_slice(variables);
+        request.inventory.variables.extra.extend_from_slice(variables);
         request.overrides.extend_from_slice(overrides);
         request.reason.get_or_insert_with(|| "a trial".to_owned());
         self.outcome(&request)
@@ -103,11 +99,7 @@ impl Trials for RealTrials<'_> {
         let command = EXEC.on(cluster.flags(&self.context)).operand(&name);
 
         let mut request = cluster.with_runbook(name);
-        request
-            .inventory
-            .variables
-            .extra
-            .extend_from_slice(&arguments);
+        request.inventory.variables.extra.extend_from_slice(&arguments);
         (command.variables(arguments), self.outcome(&request))
     }
 

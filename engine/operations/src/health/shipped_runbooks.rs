@@ -36,31 +36,21 @@ pub fn plan_all(
     let written = inventories::read(&cluster.inventory, context)?;
     // A new inventory names hosts after their members, and the view after their addresses.
     let member =
-        view.specs
-            .iter()
-            .next()
-            .map(|(host, spec)| match written.hosts().contains(host) {
-                true => host.as_str(),
-                false => spec.name.as_str(),
-            });
+        view.specs.iter().next().map(|(host, spec)| match written.hosts().contains(host) {
+            true => host.as_str(),
+            false => spec.name.as_str(),
+        });
     let all = threads::map(AT_ONCE, RUNBOOKS, |runbook| {
         let name = runbook.name.trim_end_matches(".etcdrb");
         let mut request = cluster.with_runbook(format!("{EMBEDDED}{}", runbook.name));
-        request
-            .inventory
-            .variables
-            .extra
-            .extend(example(name, view, member));
+        request.inventory.variables.extra.extend(example(name, view, member));
         (name, plan_one(&request, view, context))
     });
     Ok(all.into_iter().collect())
 }
 
 fn plan_one(request: &RunbookRequest, view: &View, context: &Context) -> Readiness {
-    let distribution = view
-        .specs
-        .keys()
-        .find_map(|host| view.installation(host)?.distribution());
+    let distribution = view.specs.keys().find_map(|host| view.installation(host)?.distribution());
     if let Some(distribution) = distribution
         && read_with_hooks(request, context).is_ok_and(|runbook| controls_members(&runbook))
     {
@@ -96,13 +86,10 @@ fn plan_one(request: &RunbookRequest, view: &View, context: &Context) -> Readine
 /// None if planning has failed for any other reason.
 fn missing_parameters(failure: &Failure) -> Option<Vec<String>> {
     let names =
-        failure
-            .reports
-            .iter()
-            .map(|report| match report.downcast_ref::<PlanError>()?.kind() {
-                PlanErrorKind::MissingParameter { name, .. } => Some(name.clone()),
-                _ => None,
-            });
+        failure.reports.iter().map(|report| match report.downcast_ref::<PlanError>()?.kind() {
+            PlanErrorKind::MissingParameter { name, .. } => Some(name.clone()),
+            _ => None,
+        });
     let names: Vec<_> = names.collect::<Option<_>>()?;
     (!names.is_empty()).then_some(names)
 }

@@ -83,9 +83,7 @@ pub fn verify_backups(
     let (chosen, mut damaged) = match name {
         Some(name) => choose(&backups, name, None, context)
             .map(|chosen| (vec![chosen.backup], chosen.skipped))?,
-        None => backups
-            .list()
-            .map(|listing| (listing.backups, listing.unusable))?,
+        None => backups.list().map(|listing| (listing.backups, listing.unusable))?,
     };
     // Nothing was verified, so a script must not conclude that it could restore.
     if chosen.is_empty() && damaged.is_empty() {
@@ -144,12 +142,7 @@ pub fn prune_backups(
 pub fn keep_rules(settings: &BackupSettings) -> Result<KeepRules, Failure> {
     if let Some(vault) = settings.unknown.keep.clone() {
         let risk = "no backup is removed while the rule is unknown".to_owned();
-        return Err(BackupError::UnreadSetting {
-            setting: "backup_keep",
-            risk,
-            vault,
-        }
-        .into());
+        return Err(BackupError::UnreadSetting { setting: "backup_keep", risk, vault }.into());
     }
     let Some(keep) = &settings.keep else {
         return Err(Failure::input(
@@ -158,11 +151,10 @@ pub fn keep_rules(settings: &BackupSettings) -> Result<KeepRules, Failure> {
                 .to_owned(),
         ));
     };
-    keep.parse()
-        .map_err(|error: runbook_backups::InvalidKeepRules| {
-            Failure::input(
-                format!("`backup_keep`: {}", escape(&error.to_string())),
-                error.help().to_owned(),
-            )
-        })
+    keep.parse().map_err(|error: runbook_backups::InvalidKeepRules| {
+        Failure::input(
+            format!("`backup_keep`: {}", escape(&error.to_string())),
+            error.help().to_owned(),
+        )
+    })
 }

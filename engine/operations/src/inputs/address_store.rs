@@ -47,9 +47,7 @@ pub(super) fn choose(root: &Path, name: &str, hosts: &[String]) -> PathBuf {
 
 fn entries(dir: &Path) -> Vec<String> {
     let entries = dir.read_dir().into_iter().flatten().flatten();
-    entries
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .collect()
+    entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }
 
 /// With their backups' IDs, the newest first. Listing the store reports those that can't be read.

@@ -52,39 +52,20 @@ fn read_anew(options: &VariableOptions, context: &Context) -> Result<AnsibleCont
     let config = AnsibleConfig::read(&process, &StdFiles::default())
         .map_err(|problem| Failure::new(exit::BAD_INPUT, problem))?;
     let resolve = |path: &str| process.resolve(path, &here);
-    let mut ids = Vec::from_iter(
-        options
-            .vault_id
-            .iter()
-            .map(|id| VaultId::parse(id, resolve)),
-    );
-    ids.extend(
-        options
-            .vault_password_file
-            .iter()
-            .map(|path| VaultId::of_file(resolve(path))),
-    );
+    let mut ids = Vec::from_iter(options.vault_id.iter().map(|id| VaultId::parse(id, resolve)));
+    ids.extend(options.vault_password_file.iter().map(|path| VaultId::of_file(resolve(path))));
     let playbook_dir = options.playbook_dir.as_deref().map(resolve);
-    let mut named = ids
-        .iter()
-        .filter_map(VaultId::path)
-        .chain(playbook_dir.as_deref());
+    let mut named = ids.iter().filter_map(VaultId::path).chain(playbook_dir.as_deref());
     if let Some(missing) = named.find(|path| !path.exists()) {
         let help = "relative paths start at the current directory".to_owned();
-        return Err(Failure::input(
-            format!("`{}` doesn't exist", missing.display()),
-            help,
-        ));
+        return Err(Failure::input(format!("`{}` doesn't exist", missing.display()), help));
     }
     ids.extend(options.ask_vault_pass.then(VaultId::prompt));
     ids.extend(config.vault_ids(&process));
     let playbook_dir = playbook_dir.or_else(|| config.path("playbook_dir", &process));
     Ok(AnsibleContext {
         playbook_dir: Some(playbook_dir.unwrap_or_else(|| process.directory.clone())),
-        vaults: Vaults {
-            ids,
-            ask: context.secrets(),
-        },
+        vaults: Vaults { ids, ask: context.secrets() },
         process,
         config,
     })
@@ -93,11 +74,7 @@ fn read_anew(options: &VariableOptions, context: &Context) -> Result<AnsibleCont
 /// Replaces `~` at the start of a path. A shell doesn't do that in `--option=~/file`.
 pub fn expand_home(path: &str) -> String {
     let home = std::env::var("HOME").map(|home| ("HOME".to_owned(), home));
-    Process {
-        environment: home.into_iter().collect(),
-        ..Process::default()
-    }
-    .expand_home(path)
+    Process { environment: home.into_iter().collect(), ..Process::default() }.expand_home(path)
 }
 
 /// The inventories that Ansible reads without `-i`.
@@ -116,9 +93,7 @@ pub fn directory_in_use(inventory: &runbook_inventory::Inventory) -> Option<Path
     let is_of_inventory = |source: &PathBuf| {
         source == directory || source.is_file() && source.parent() == Some(directory)
     };
-    let has_vars = ["group_vars", "host_vars"]
-        .iter()
-        .any(|name| directory.join(name).is_dir());
+    let has_vars = ["group_vars", "host_vars"].iter().any(|name| directory.join(name).is_dir());
     let has_config = ansible.config.file.as_deref().and_then(Path::parent) == Some(directory);
     (has_config || has_vars && !inventory.sources().iter().any(is_of_inventory))
         .then(|| directory.clone())

@@ -74,10 +74,7 @@ pub fn of_cluster(
     cluster: &ClusterRequest,
     context: &Context,
 ) -> Result<(Backups, BackupSettings), Failure> {
-    let (inventory, group) = (
-        inventories::read(&cluster.inventory, context)?,
-        &cluster.group,
-    );
+    let (inventory, group) = (inventories::read(&cluster.inventory, context)?, &cluster.group);
     group_hosts(&inventory, group)?;
     let found = of_group(
         &cluster.inventory.sources(context),
@@ -123,16 +120,11 @@ fn other_last_store(
     };
     let last = runs.list().ok()?.iter().rev().find_map(|run| {
         let state = RunState::fold(&runs.read(run).ok()?);
-        let recorded = state
-            .connections
-            .filter(|c| c.inventory == sources && c.group == group)?;
-        let backup = state
-            .plan?
-            .actions()
-            .find_map(|planned| match &planned.action {
-                Action::SaveSnapshot { dest, .. } => RunBackup::parse(Path::new(dest)),
-                _ => None,
-            })?;
+        let recorded = state.connections.filter(|c| c.inventory == sources && c.group == group)?;
+        let backup = state.plan?.actions().find_map(|planned| match &planned.action {
+            Action::SaveSnapshot { dest, .. } => RunBackup::parse(Path::new(dest)),
+            _ => None,
+        })?;
         // A single backup that `-e` sent elsewhere says nothing about the vault.
         Some(backup.store.place().to_owned())
             .filter(|store| is_current(store) || !recorded.variables.contains_key("backup_store"))
@@ -151,10 +143,7 @@ pub(crate) fn recorded_inventory(inventory: &Inventory, keys: &BackupKeys) -> Op
 /// The inventory as manifests name it: the same from every working directory. None for a list of
 /// hosts.
 pub fn inventory_paths(inventory: &Inventory) -> Option<String> {
-    let paths = inventory
-        .sources()
-        .iter()
-        .filter_map(|path| path.canonicalize().ok());
+    let paths = inventory.sources().iter().filter_map(|path| path.canonicalize().ok());
     let paths: Vec<_> = paths.map(|path| path.display().to_string()).collect();
     (!paths.is_empty()).then(|| paths.join(", "))
 }
@@ -226,15 +215,9 @@ pub fn try_bucket(plan: &Plan, keys: &BackupKeys) -> Result<(), Failure> {
         return Ok(());
     }
     let later = plan.steps().skip_while(|step| step.quorum_after.holds());
-    let mut actions = later
-        .flat_map(|step| &step.work)
-        .flat_map(|work| &work.actions);
+    let mut actions = later.flat_map(|step| &step.work).flat_map(|work| &work.actions);
     let backup = actions.find_map(|planned| match &planned.action {
-        Action::SaveSnapshot {
-            dest,
-            is_held: false,
-            ..
-        } => RunBackup::parse(Path::new(dest)),
+        Action::SaveSnapshot { dest, is_held: false, .. } => RunBackup::parse(Path::new(dest)),
         _ => None,
     });
     Ok(backup.map_or(Ok(()), |backup| backup.store.try_bucket(keys))?)

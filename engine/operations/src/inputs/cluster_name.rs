@@ -80,19 +80,13 @@ pub fn own_name(inventory: &Inventory, context: &Context) -> Option<OwnName> {
     let root = dir.filter(|dir| !is_project(dir)).and_then(Path::parent);
     let is_one_of_many =
         root.is_some_and(|root| INVENTORY_ROOTS.iter().any(|name| root.ends_with(name)));
-    let named = |is_used, is_disputed| OwnName {
-        name: name.to_owned(),
-        is_used,
-        is_disputed,
-    };
+    let named = |is_used, is_disputed| OwnName { name: name.to_owned(), is_used, is_disputed };
     let is_free = is_one_of_many && is_taken == [false; 2];
     let has_place = places.pki.join(name).exists() || places.backups.join(name).exists();
     if is_free && has_place || own.uses(&places, name) {
         return Some(named(true, false));
     }
-    let recorded = own
-        .last_in_own_store(inventory)
-        .and_then(|owner| owner.notes);
+    let recorded = own.last_in_own_store(inventory).and_then(|owner| owner.notes);
     if let Some(notes) =
         recorded.filter(|notes| [name, MEMBER_GROUP].contains(&notes.name.as_str()))
     {
@@ -100,9 +94,8 @@ pub fn own_name(inventory: &Inventory, context: &Context) -> Option<OwnName> {
     }
     let paths = neighbors(source).into_iter();
     let paths = paths.filter(|path| !inventory.sources().contains(path));
-    let mut others = paths
-        .filter_map(|path| Cluster::read(&path))
-        .filter(|other| own.differs(other));
+    let mut others =
+        paths.filter_map(|path| Cluster::read(&path)).filter(|other| own.differs(other));
     let has_rival = others.any(|other| is_taken == [false; 2] || other.uses(&places, MEMBER_GROUP));
     if has_rival {
         return Some(named(true, false));
@@ -114,28 +107,21 @@ pub fn own_name(inventory: &Inventory, context: &Context) -> Option<OwnName> {
 fn neighbors(source: &Path) -> Vec<PathBuf> {
     let entries = |dir: Option<&Path>| -> Vec<PathBuf> {
         // In a directory such as /tmp, files have nothing to do with each other.
-        let is_shared = |dir: &&Path| {
-            dir.metadata()
-                .is_ok_and(|m| m.permissions().mode() & 0o1000 != 0)
-        };
-        let entries = dir
-            .filter(|dir| !is_shared(dir))
-            .and_then(|dir| dir.read_dir().ok());
+        let is_shared =
+            |dir: &&Path| dir.metadata().is_ok_and(|m| m.permissions().mode() & 0o1000 != 0);
+        let entries = dir.filter(|dir| !is_shared(dir)).and_then(|dir| dir.read_dir().ok());
         let entries = entries.into_iter().flatten().flatten();
         let visible = entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
         visible.map(|entry| entry.path()).collect()
     };
-    let is_small = |path: &PathBuf| {
-        path.metadata()
-            .is_ok_and(|m| m.is_file() && m.len() <= NEIGHBOR_LIMIT)
-    };
+    let is_small =
+        |path: &PathBuf| path.metadata().is_ok_and(|m| m.is_file() && m.len() <= NEIGHBOR_LIMIT);
     let dir = match source.parent() {
         _ if source.is_dir() => source,
         Some(dir) if is_generic(source) => dir,
         dir => {
-            let same_kind = entries(dir)
-                .into_iter()
-                .filter(|path| path.extension() == source.extension());
+            let same_kind =
+                entries(dir).into_iter().filter(|path| path.extension() == source.extension());
             return same_kind.filter(is_small).collect();
         }
     };
@@ -148,9 +134,7 @@ fn neighbors(source: &Path) -> Vec<PathBuf> {
             |own: &PathBuf| own.file_name() == file.file_name() && (own == source || source == dir);
         is_generic(file) || own_files.iter().any(is_same)
     };
-    let dirs = entries(dir.parent())
-        .into_iter()
-        .filter(|other| other != dir && !is_project(other));
+    let dirs = entries(dir.parent()).into_iter().filter(|other| other != dir && !is_project(other));
     let files = dirs.flat_map(|other| entries(Some(&other)));
     files.filter(is_like_own).filter(is_small).collect()
 }
@@ -187,14 +171,7 @@ impl Cluster {
 
     fn read(path: &Path) -> Option<Self> {
         let spec = InventorySpec::new(path.to_str()?);
-        Self::of(
-            &load_in(
-                &[spec],
-                &WithoutScripts(StdFiles::default()),
-                Default::default(),
-            )
-            .ok()?,
-        )
+        Self::of(&load_in(&[spec], &WithoutScripts(StdFiles::default()), Default::default()).ok()?)
     }
 
     /// Whether they have no member in common. A file that only adds variables names its hosts without
@@ -226,11 +203,7 @@ impl Cluster {
         let verdict =
             |found: String| (found == name || found == MEMBER_GROUP).then_some(found == name);
         let in_backups = || Some(self.last_in_own_store(inventory)?.cluster);
-        let is_set = |variable| {
-            hosts
-                .iter()
-                .any(|host| inventory.var(host, variable).is_some())
-        };
+        let is_set = |variable| hosts.iter().any(|host| inventory.var(host, variable).is_some());
         // Runs come before backups, because a manifest also says `etcd` for a name that wasn't set.
         self.name_in_ca()
             .and_then(verdict)
@@ -248,21 +221,13 @@ impl Cluster {
 
     fn name_in_runs(&self, context: &Context) -> Option<String> {
         let runs = runs_dir(context);
-        runs.list()
-            .ok()?
-            .iter()
-            .rev()
-            .take(RUNS_TO_READ)
-            .find_map(|run| {
-                let state = RunState::fold(&runs.read(run).ok()?);
-                let recorded = state
-                    .connections
-                    .filter(|recorded| recorded.group == MEMBER_GROUP)?;
-                let source = Path::new(recorded.inventory.first()?).canonicalize().ok()?;
-                let name = state.plan?.members.values().next()?.cluster.clone();
-                (self.source.starts_with(&source) || source.starts_with(&self.source))
-                    .then_some(name)
-            })
+        runs.list().ok()?.iter().rev().take(RUNS_TO_READ).find_map(|run| {
+            let state = RunState::fold(&runs.read(run).ok()?);
+            let recorded = state.connections.filter(|recorded| recorded.group == MEMBER_GROUP)?;
+            let source = Path::new(recorded.inventory.first()?).canonicalize().ok()?;
+            let name = state.plan?.members.values().next()?.cluster.clone();
+            (self.source.starts_with(&source) || source.starts_with(&self.source)).then_some(name)
+        })
     }
 
     fn last_in_own_store(&self, inventory: &Inventory) -> Option<Owner> {
@@ -274,9 +239,7 @@ impl Cluster {
 
     fn last_backup(&self, store: &Path) -> Option<Owner> {
         let entries = store.read_dir().into_iter().flatten().flatten();
-        let mut ids: Vec<_> = entries
-            .filter_map(|e| e.file_name().into_string().ok())
-            .collect();
+        let mut ids: Vec<_> = entries.filter_map(|e| e.file_name().into_string().ok()).collect();
         ids.retain(|id| is_id(id));
         ids.sort();
         let owners = ids.iter().rev().take(MANIFESTS_TO_READ).filter_map(|id| {
@@ -284,10 +247,7 @@ impl Cluster {
             serde_json::from_slice::<Owner>(&text).ok()
         });
         owners.into_iter().find(|owner| {
-            let first = owner
-                .inventory
-                .as_deref()
-                .and_then(|names| names.split(", ").next());
+            let first = owner.inventory.as_deref().and_then(|names| names.split(", ").next());
             let both = owner.inventory.as_deref().zip(self.inventory.as_deref());
             match first.map(Path::new) {
                 _ if both

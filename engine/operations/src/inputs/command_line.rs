@@ -61,42 +61,24 @@ pub(crate) fn with_request(
     is_secret: &dyn Fn(&str) -> bool,
     context: &Context,
 ) -> Command {
-    let InventoryRequest {
-        inventory,
-        limit,
-        variables,
-    } = &request.inventory;
+    let InventoryRequest { inventory, limit, variables } = &request.inventory;
     let mut options = connection_flags(inventory, variables, &request.connection);
     for (flag, value) in [("--group", &request.group), ("-l", limit)] {
-        options.extend(
-            value
-                .iter()
-                .map(|value| format!(" {flag} {}", quoted(value))),
-        );
+        options.extend(value.iter().map(|value| format!(" {flag} {}", quoted(value))));
     }
     let is_secret = |name: &str| is_secret(name) || variables.inherited_secrets.contains(name);
-    let values = variables
-        .printed_extra()
-        .map(|given| without_secrets(given, is_secret, context));
-    Command {
-        options,
-        reason: request.reason.clone(),
-        ..command
-    }
-    .operand(&request.runbook)
-    .variables(values)
-    .overrides(&request.overrides)
+    let values = variables.printed_extra().map(|given| without_secrets(given, is_secret, context));
+    Command { options, reason: request.reason.clone(), ..command }
+        .operand(&request.runbook)
+        .variables(values)
+        .overrides(&request.overrides)
 }
 
 /// The `-e` options as given, without secrets.
 fn extra_flags(variables: &VariableOptions, context: &Context) -> String {
     let is_secret = |name: &str| variables.inherited_secrets.contains(name);
-    let flag = |given: &String| {
-        format!(
-            " -e {}",
-            quoted(&without_secrets(given, is_secret, context))
-        )
-    };
+    let flag =
+        |given: &String| format!(" -e {}", quoted(&without_secrets(given, is_secret, context)));
     variables.printed_extra().map(flag).collect()
 }
 
@@ -118,10 +100,7 @@ fn without_secrets(given: &str, is_secret: impl Fn(&str) -> bool, context: &Cont
         return format!("{}{first}={MASK}", &given[..before]);
     }
     let mask = |(name, value): (String, Json)| {
-        (
-            name.clone(),
-            if is_secret(&name) { MASK.into() } else { value },
-        )
+        (name.clone(), if is_secret(&name) { MASK.into() } else { value })
     };
     Json::from_iter(pairs.into_iter().map(mask)).to_string()
 }
@@ -172,9 +151,7 @@ pub fn connection_flags(
     words.extend(connection.r#become.then(|| "-b".to_owned()));
     words.extend(connection.ask_become_pass.then(|| "-K".to_owned()));
     let words = words.iter().map(|word| format!(" {word}"));
-    words
-        .chain([unstored_flags(variables, connection)])
-        .collect()
+    words.chain([unstored_flags(variables, connection)]).collect()
 }
 
 /// The flags that journals and saved plans don't keep, and that have to be passed again.
@@ -186,27 +163,16 @@ pub fn unstored_flags(variables: &VariableOptions, connection: &ConnectionOption
     let with_values = [
         ("--ssh-common-args", text(&connection.ssh_common_args)),
         ("--ssh-extra-args", text(&connection.ssh_extra_args)),
-        (
-            "--connection-password-file",
-            path(&connection.connection_password_file),
-        ),
-        (
-            "--become-password-file",
-            path(&connection.become_password_file),
-        ),
-        (
-            "--vault-password-file",
-            variables.vault_password_file.clone(),
-        ),
+        ("--connection-password-file", path(&connection.connection_password_file)),
+        ("--become-password-file", path(&connection.become_password_file)),
+        ("--vault-password-file", variables.vault_password_file.clone()),
         ("--vault-id", variables.vault_id.clone()),
         ("--playbook-dir", text(&variables.playbook_dir)),
     ];
     let mut flags = String::new();
     for (flag, values) in with_values {
         flags.extend(
-            values
-                .iter()
-                .map(|value| format!(" {flag} {}", quoted(&mask_passwords(value)))),
+            values.iter().map(|value| format!(" {flag} {}", quoted(&mask_passwords(value)))),
         );
     }
     flags.extend(connection.ask_pass.then_some(" -k"));
@@ -224,19 +190,13 @@ pub fn continuation_flags(
 ) -> String {
     let has_secrets = plan.parameters.iter().any(|one| is_secret(&one.name, plan))
         || !secret_variables::flags(context).is_empty();
-    let files = variables
-        .extra
-        .iter()
-        .filter(|given| has_secrets && given.starts_with('@'));
+    let files = variables.extra.iter().filter(|given| has_secrets && given.starts_with('@'));
     files.fold(reach, |flags, file| format!("{flags} -e {}", quoted(file)))
 }
 
 /// The command that makes the plan again.
 pub fn plan_again(asked: &PlanRequest, file: &str, context: &Context) -> String {
-    let runbook = asked
-        .runbook
-        .strip_prefix(EMBEDDED)
-        .unwrap_or(&asked.runbook);
+    let runbook = asked.runbook.strip_prefix(EMBEDDED).unwrap_or(&asked.runbook);
     let mut words = vec![PLAN.on("").operand(runbook).to_string()];
     let mut flag = |name: &str, value: &str| words.extend([name.to_owned(), quoted(value)]);
     for inventory in &asked.inventory {
@@ -288,11 +248,7 @@ pub fn exec_saved(
     request: &RunbookRequest,
     context: &Context,
 ) -> String {
-    let mut command = EXEC
-        .on("")
-        .operand(file)
-        .option("--digest", digest)
-        .to_string();
+    let mut command = EXEC.on("").operand(file).option("--digest", digest).to_string();
     for name in secrets {
         command += &format!(" -e {name}=SECRET");
     }

@@ -31,10 +31,7 @@ pub(super) fn check_creatable(path: &Path) -> Result<Option<String>, BackupProbl
         return Ok((existing != dir).then(|| dir.display().to_string()));
     };
     let (what, help) = match PendingBackup::parse(path) {
-        Some(_) => (
-            "the backup".to_owned(),
-            "set `backup_store` to another directory",
-        ),
+        Some(_) => ("the backup".to_owned(), "set `backup_store` to another directory"),
         None => (format!("`{}`", path.display()), "choose another path"),
     };
     Err(BackupProblem {
@@ -67,17 +64,9 @@ pub(super) fn check_room(path: &Path, size: u64) -> Result<(), BackupProblem> {
 
     let dir = nearest_existing(dir_of(path));
     let device = |dir: &Path| dir.metadata().ok().map(|found| found.dev());
-    let copies = if device(dir) == device(&temporary) {
-        2
-    } else {
-        1
-    };
+    let copies = if device(dir) == device(&temporary) { 2 } else { 1 };
     let needed = copies * size + BESIDE_SNAPSHOT;
-    check_free(
-        dir,
-        needed,
-        "free some space, or save the backup on another disk",
-    )
+    check_free(dir, needed, "free some space, or save the backup on another disk")
 }
 
 fn check_free(dir: &Path, needed: u64, help: &str) -> Result<(), BackupProblem> {
@@ -119,10 +108,7 @@ mod tests {
         assert!(check("store/run=r1").unwrap().unwrap().ends_with("/store"));
         let BackupProblem { why, help } = check("file/run=r1").unwrap_err();
         assert!(help.contains("`backup_store`"), "{help}");
-        assert!(
-            why.starts_with("the backup can't") && why.ends_with("isn't a directory"),
-            "{why}"
-        );
+        assert!(why.starts_with("the backup can't") && why.ends_with("isn't a directory"), "{why}");
         assert_eq!(check_creatable(Path::new("s3://b/p/run=r1")), Ok(None));
     }
 

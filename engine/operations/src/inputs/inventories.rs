@@ -29,11 +29,7 @@ impl InventoryRequest {
     /// Ansible's.
     pub fn sources(&self, context: &Context) -> Vec<String> {
         if !self.inventory.is_empty() {
-            return self
-                .inventory
-                .iter()
-                .map(|name| ansible::expand_home(name))
-                .collect();
+            return self.inventory.iter().map(|name| ansible::expand_home(name)).collect();
         }
         // One that this user can't see is reported when it's read.
         if std::fs::exists(DEFAULT_INVENTORY).unwrap_or(true) {
@@ -82,11 +78,7 @@ fn known_entry(
 ) -> Result<Arc<Mutex<Option<Inventory>>>, Failure> {
     let settings = ansible::read_settings(&request.variables, context)?;
     let key = (request.sources(context), Arc::as_ptr(&settings).addr());
-    Ok(Arc::clone(
-        lock(&context.shared::<KnownInventories>().0)
-            .entry(key)
-            .or_default(),
-    ))
+    Ok(Arc::clone(lock(&context.shared::<KnownInventories>().0).entry(key).or_default()))
 }
 
 /// The command reads its inventories again, because a run may have changed them.
@@ -109,10 +101,8 @@ pub(crate) fn remember_defaults(
 
 /// A command reads its inventory for each plan, but scripts and plugins can be slow.
 fn load_once(request: &InventoryRequest, context: &Context) -> Result<Inventory, Failure> {
-    let (settings, sources) = (
-        ansible::read_settings(&request.variables, context)?,
-        request.sources(context),
-    );
+    let (settings, sources) =
+        (ansible::read_settings(&request.variables, context)?, request.sources(context));
     let entry = known_entry(request, context)?;
     let mut known = lock(&entry);
     if let Some(inventory) = &*known {
@@ -145,10 +135,7 @@ fn load_once(request: &InventoryRequest, context: &Context) -> Result<Inventory,
     warn_in_lines(inventory.warnings(), context);
     let own = own_name(&inventory, context);
     inventory.set_defaults(Defaults {
-        cluster: own
-            .as_ref()
-            .filter(|own| own.is_used)
-            .map(|own| own.name.clone()),
+        cluster: own.as_ref().filter(|own| own.is_used).map(|own| own.name.clone()),
         disputed_cluster: own.filter(|own| own.is_disputed).map(|own| own.name),
         pki_root: Places::of_members(&inventory).and_then(Places::unusual_pki),
     });
@@ -168,9 +155,7 @@ pub fn failure(errors: Errors) -> Failure {
 
 pub fn parameters_of(runbook: &CheckedRunbook) -> Parameters {
     let parameters = runbook.settable_parameters().into_iter();
-    parameters
-        .map(|p| (p.name.value.clone(), *p.ty.item() == Type::Secret))
-        .collect()
+    parameters.map(|p| (p.name.value.clone(), *p.ty.item() == Type::Secret)).collect()
 }
 
 /// Reads the inventories of a runbook, with the group of its members.
@@ -200,16 +185,10 @@ pub(crate) fn hook_files(
     let mut inventory = load_once(&request.inventory, context)?;
     let mut extra = request.inventory.variables.extra.clone();
     // A pipe can only be read once.
-    extra.retain(|text| {
-        text.strip_prefix('@')
-            .is_none_or(|file| Path::new(file).is_file())
-    });
+    extra.retain(|text| text.strip_prefix('@').is_none_or(|file| Path::new(file).is_file()));
     // Its errors are reported once the parameters are known.
     let _ = inventory.add_extra_vars(&extra, Some(&Parameters::new()), &StdFiles::default());
-    let group = request
-        .group
-        .as_deref()
-        .unwrap_or(inventory.resolve_group("etcd"));
+    let group = request.group.as_deref().unwrap_or(inventory.resolve_group("etcd"));
     let files = inventory.hook_files(group);
     let members = inventory.hosts_of(group).unwrap_or_default().len();
     Ok((files.map_err(|problem| failure(problem.into()))?, members))
@@ -221,20 +200,14 @@ pub fn group_hosts(inventory: &Inventory, group: &str) -> Result<Vec<HostName>, 
         let known: Vec<_> = inventory.groups().collect();
         Failure::input(
             format!("the inventory has no group `{}`", escape(group)),
-            format!(
-                "its groups are {}; choose one with --group",
-                known.join(", ")
-            ),
+            format!("its groups are {}; choose one with --group", known.join(", ")),
         )
     })
 }
 
 /// Whether the inventory is only a list of hosts, such as `-i 10.0.0.11,`.
 pub fn is_list(request: &InventoryRequest, context: &Context) -> bool {
-    request
-        .sources(context)
-        .iter()
-        .all(|name| !Path::new(name).exists())
+    request.sources(context).iter().all(|name| !Path::new(name).exists())
 }
 
 /// Makes the path absolute, so that it works from any directory. A list of hosts isn't a path.
@@ -248,11 +221,7 @@ pub fn absolute_inventory(inventory: &str) -> String {
 
 /// Makes the path absolute. ssh expands `~` itself.
 pub fn absolute_key(key: &str) -> String {
-    if key.starts_with('~') {
-        key.to_owned()
-    } else {
-        LocalFiles::default().absolute(key)
-    }
+    if key.starts_with('~') { key.to_owned() } else { LocalFiles::default().absolute(key) }
 }
 
 /// Shows warnings about the inventory and these hosts, each once.
@@ -270,10 +239,7 @@ pub fn warn_about_hosts(
 
 /// Shows the warnings that need only a line.
 pub fn warn_in_lines(warnings: &[Problem], context: &Context) {
-    warnings
-        .iter()
-        .filter_map(Problem::as_note)
-        .for_each(|note| context.warn_once(&note));
+    warnings.iter().filter_map(Problem::as_note).for_each(|note| context.warn_once(&note));
 }
 
 /// The hosts that match `--limit`.
@@ -283,9 +249,9 @@ pub fn matching_hosts(
 ) -> Result<Vec<HostName>, Failure> {
     match limit {
         None => Ok(inventory.hosts().to_vec()),
-        Some(pattern) => inventory
-            .hosts_matching(pattern)
-            .map_err(|error| Failure::new(exit::BAD_INPUT, error)),
+        Some(pattern) => {
+            inventory.hosts_matching(pattern).map_err(|error| Failure::new(exit::BAD_INPUT, error))
+        }
     }
 }
 
@@ -296,10 +262,7 @@ pub fn overrides(options: &ConnectionOptions) -> Overrides {
             "kubectl" => Transport::Kubectl,
             _ => Transport::Ssh,
         }),
-        ssh_common_args: options
-            .ssh_common_args
-            .as_deref()
-            .and_then(Overrides::split),
+        ssh_common_args: options.ssh_common_args.as_deref().and_then(Overrides::split),
         ssh_extra_args: options.ssh_extra_args.as_deref().and_then(Overrides::split),
         user: options.user.clone(),
         private_key_file: options.private_key.clone(),

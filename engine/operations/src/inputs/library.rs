@@ -54,23 +54,17 @@ pub const RUNBOOKS: &[EmbeddedFile] = embed![
 /// The shipped runbooks that a word such as `deploy` or `scale` means.
 pub fn jobs_named(word: &str) -> Vec<Job> {
     let files = files_for(word);
-    let named = files
-        .iter()
-        .filter_map(|file| RUNBOOKS.iter().find(|shipped| shipped.name == file));
-    named
-        .filter_map(|shipped| Job::read(shipped.name, shipped.text))
-        .collect()
+    let named =
+        files.iter().filter_map(|file| RUNBOOKS.iter().find(|shipped| shipped.name == file));
+    named.filter_map(|shipped| Job::read(shipped.name, shipped.text)).collect()
 }
 
 /// Steps of a repair that only pods need.
 const FOR_PODS: &[EmbeddedFile] = embed!["pods/read-claims.etcdrb", "pods/read-failed.etcdrb"];
 
 /// Files that runbooks import, by path.
-pub const LIBRARY: &[EmbeddedFile] = embed![
-    "lib/members.etcdrb",
-    "lib/membership.etcdrb",
-    "lib/versions.etcdrb",
-];
+pub const LIBRARY: &[EmbeddedFile] =
+    embed!["lib/members.etcdrb", "lib/membership.etcdrb", "lib/versions.etcdrb",];
 
 pub const TEMPLATES: &[EmbeddedFile] = &[
     EmbeddedFile {
@@ -96,15 +90,9 @@ pub struct SourceFile {
 #[derive(Debug, thiserror::Error)]
 pub enum LookupError {
     #[error("there is no runbook `{name}`")]
-    NotFound {
-        name: String,
-        shipped: Vec<&'static str>,
-    },
+    NotFound { name: String, shipped: Vec<&'static str> },
     #[error("cannot read `{path}`: {source}")]
-    Unreadable {
-        path: String,
-        source: std::io::Error,
-    },
+    Unreadable { path: String, source: std::io::Error },
 }
 
 /// Prefix of the names of embedded texts.
@@ -124,16 +112,9 @@ pub fn find(name: &str, search: &[PathBuf]) -> Result<SourceFile, LookupError> {
         return Ok(found);
     }
     if !name.contains('/') {
-        let file = if name.ends_with(".etcdrb") {
-            name.to_owned()
-        } else {
-            format!("{name}.etcdrb")
-        };
-        for dir in search
-            .iter()
-            .map(PathBuf::as_path)
-            .chain([Path::new("playbooks")])
-        {
+        let file =
+            if name.ends_with(".etcdrb") { name.to_owned() } else { format!("{name}.etcdrb") };
+        for dir in search.iter().map(PathBuf::as_path).chain([Path::new("playbooks")]) {
             let path = dir.join(&file);
             if path.is_file() {
                 return read(&path);
@@ -162,12 +143,8 @@ fn embedded(file: &str) -> Option<SourceFile> {
 }
 
 fn read(path: &Path) -> Result<SourceFile, LookupError> {
-    let text = limited::read_text(path, limited::SMALL_FILE).map_err(|source| {
-        LookupError::Unreadable {
-            path: path.display().to_string(),
-            source,
-        }
-    })?;
+    let text = limited::read_text(path, limited::SMALL_FILE)
+        .map_err(|source| LookupError::Unreadable { path: path.display().to_string(), source })?;
     Ok(SourceFile {
         name: path.display().to_string(),
         text,
@@ -214,11 +191,7 @@ pub(super) fn first_in<'a>(
 
 /// The text of a shipped runbook, library or template.
 pub fn embedded_text(name: &str) -> Option<&'static str> {
-    let mut all = RUNBOOKS
-        .iter()
-        .chain(FOR_PODS)
-        .chain(LIBRARY)
-        .chain(TEMPLATES);
+    let mut all = RUNBOOKS.iter().chain(FOR_PODS).chain(LIBRARY).chain(TEMPLATES);
     all.find(|file| file.name == name).map(|file| file.text)
 }
 
@@ -263,24 +236,15 @@ mod tests {
         assert_eq!(adjacent, Some(format!("{playbooks}/lib/members.etcdrb")));
         let shipped = Some("embedded:lib/members.etcdrb".to_owned());
         assert_eq!(imported("lib/members.etcdrb", "/tmp/own.etcdrb"), shipped);
-        assert_eq!(
-            imported("lib/members.etcdrb", "embedded:rolling-restart.etcdrb"),
-            shipped
-        );
+        assert_eq!(imported("lib/members.etcdrb", "embedded:rolling-restart.etcdrb"), shipped);
         // In the library, too, a path is relative to the file.
-        assert_eq!(
-            imported("members.etcdrb", "embedded:lib/members.etcdrb"),
-            shipped
-        );
+        assert_eq!(imported("members.etcdrb", "embedded:lib/members.etcdrb"), shipped);
         assert_eq!(imported("members.etcdrb", "/tmp/own.etcdrb"), None);
     }
 
     #[test]
     fn refuses_imports_outside_the_directory() {
-        let own = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../playbooks/lib/own.etcdrb"
-        );
+        let own = concat!(env!("CARGO_MANIFEST_DIR"), "/../../playbooks/lib/own.etcdrb");
         let absolute = concat!(env!("CARGO_MANIFEST_DIR"), "/../../playbooks/backup.etcdrb");
         assert_eq!(imported("../backup.etcdrb", own), None);
         assert_eq!(imported("x/../../backup.etcdrb", own), None);
@@ -290,10 +254,7 @@ mod tests {
 
     #[test]
     fn finds_shipped_runbooks_by_name() {
-        assert_eq!(
-            find("restore", &[]).unwrap().name,
-            "embedded:restore.etcdrb"
-        );
+        assert_eq!(find("restore", &[]).unwrap().name, "embedded:restore.etcdrb");
         assert!(find("nothing.etcdrb", &[]).is_err());
     }
 

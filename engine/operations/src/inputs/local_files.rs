@@ -71,10 +71,7 @@ impl LocalFiles {
 
     /// For a run that can do without the store.
     pub fn without_store(why: String) -> Self {
-        Self {
-            latest: Err(why).into(),
-            ..Self::default()
-        }
+        Self { latest: Err(why).into(), ..Self::default() }
     }
 
     /// None once the key was read.
@@ -104,19 +101,13 @@ impl LocalFiles {
 
     /// The store, if the run was asked to save a backup in it.
     pub fn store_of_new_backup(&self) -> Option<&Backups> {
-        let known = self
-            .found_backups
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let known = self.found_backups.lock().unwrap_or_else(PoisonError::into_inner);
         known.get(&Wanted::New).and(self.backups.as_ref())
     }
 
     /// Whether the store has the run's new backup.
     pub fn has_saved_backup(&self) -> bool {
-        let known = self
-            .found_backups
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let known = self.found_backups.lock().unwrap_or_else(PoisonError::into_inner);
         let pending = known
             .get(&Wanted::New)
             .and_then(|found| RunBackup::parse(found.as_ref().ok()?.path.as_ref()));
@@ -213,10 +204,7 @@ pub fn tails(path: &Path) -> impl Iterator<Item = PathBuf> {
 }
 
 pub(super) fn problem(error: BackupError) -> BackupProblem {
-    BackupProblem {
-        why: error.to_string(),
-        help: error.help().to_owned(),
-    }
+    BackupProblem { why: error.to_string(), help: error.help().to_owned() }
 }
 
 fn read_digest(path: &str) -> Result<FileDigest, String> {
@@ -226,10 +214,7 @@ fn read_digest(path: &str) -> Result<FileDigest, String> {
         return Err("it is not a regular file".to_owned());
     }
     let (hash, size) = runbook_snapshot::Sha256::from_reader(file).map_err(|e| e.to_string())?;
-    Ok(FileDigest {
-        size,
-        sha256: hash.hex(),
-    })
+    Ok(FileDigest { size, sha256: hash.hex() })
 }
 
 impl Files for LocalFiles {
@@ -241,10 +226,7 @@ impl Files for LocalFiles {
             });
         }
         let mut known = self.digests.lock().unwrap_or_else(PoisonError::into_inner);
-        known
-            .entry(path.to_owned())
-            .or_insert_with(|| read_digest(path))
-            .clone()
+        known.entry(path.to_owned()).or_insert_with(|| read_digest(path)).clone()
     }
 
     fn exists(&self, path: &str) -> bool {
@@ -306,53 +288,33 @@ impl Files for LocalFiles {
     }
 
     fn backup(&self, wanted: &Wanted, run: &str) -> Result<String, BackupProblem> {
-        let mut known = self
-            .found_backups
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let found = known
-            .entry(wanted.clone())
-            .or_insert_with(|| self.find_backup(wanted, run));
+        let mut known = self.found_backups.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = known.entry(wanted.clone()).or_insert_with(|| self.find_backup(wanted, run));
         found.clone().map(|found| found.path)
     }
 
     fn backup_with_revision(&self, path: &str, revision: i64) -> Replacement {
-        let found = self
-            .found_backups
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let found = self.found_backups.lock().unwrap_or_else(PoisonError::into_inner);
         let at_path = found.values().flatten().filter(|found| found.path == path);
         let Some(latest) = at_path.filter_map(|found| found.latest.as_ref()).next() else {
             return Ok(None);
         };
         let choose = || {
             let other = self.required_backups()?.with_revision(latest, revision);
-            Ok(other
-                .map_err(problem)?
-                .map(|other| other.path.display().to_string()))
+            Ok(other.map_err(problem)?.map(|other| other.path.display().to_string()))
         };
-        let mut known = self
-            .by_revision
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        known
-            .entry((path.to_owned(), revision))
-            .or_insert_with(choose)
-            .clone()
+        let mut known = self.by_revision.lock().unwrap_or_else(PoisonError::into_inner);
+        known.entry((path.to_owned(), revision)).or_insert_with(choose).clone()
     }
 
     fn held_backup(&self, run: &str) -> Result<String, BackupProblem> {
-        let pending = RunBackup {
-            store: self.required_backups()?.store().clone(),
-            run: run.to_owned(),
-        };
+        let pending =
+            RunBackup { store: self.required_backups()?.store().clone(), run: run.to_owned() };
         Ok(pending.path().display().to_string())
     }
 
     fn obstacle_to_storing(&self) -> Option<BackupProblem> {
-        self.obstacle
-            .get_or_init(|| self.check_store().err())
-            .clone()
+        self.obstacle.get_or_init(|| self.check_store().err()).clone()
     }
 
     fn unread_store(&self) -> Option<String> {
@@ -368,9 +330,7 @@ impl Files for LocalFiles {
     }
 
     fn latest_backup(&self) -> Result<Option<KnownBackup>, String> {
-        self.latest
-            .get_or_init(|| self.read_latest_backup())
-            .clone()
+        self.latest.get_or_init(|| self.read_latest_backup()).clone()
     }
 
     fn mounted_secrets(&self) -> Option<HostSecrets> {
@@ -395,29 +355,16 @@ impl Files for LocalFiles {
     }
 
     fn skipped_backups(&self) -> Vec<String> {
-        let known = self
-            .found_backups
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let known = self.found_backups.lock().unwrap_or_else(PoisonError::into_inner);
         let found = known.values().flatten();
         found.flat_map(|found| found.skipped.clone()).collect()
     }
 
     fn is_chosen_backup(&self, path: &str) -> bool {
-        let known = self
-            .found_backups
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let by_revision = self
-            .by_revision
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let known = self.found_backups.lock().unwrap_or_else(PoisonError::into_inner);
+        let by_revision = self.by_revision.lock().unwrap_or_else(PoisonError::into_inner);
         known.values().flatten().any(|found| found.path == path)
-            || by_revision
-                .values()
-                .flatten()
-                .flatten()
-                .any(|other| other == path)
+            || by_revision.values().flatten().flatten().any(|other| other == path)
     }
 
     fn absolute(&self, path: &str) -> String {
@@ -462,15 +409,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("abc");
         std::fs::write(&file, "abc").unwrap();
-        let found = LocalFiles::default()
-            .digest(file.to_str().unwrap())
-            .unwrap();
+        let found = LocalFiles::default().digest(file.to_str().unwrap()).unwrap();
         assert_eq!(found.size, 3);
         assert!(found.sha256.starts_with("ba7816bf"));
-        assert!(
-            LocalFiles::default()
-                .digest(dir.path().to_str().unwrap())
-                .is_err()
-        );
+        assert!(LocalFiles::default().digest(dir.path().to_str().unwrap()).is_err());
     }
 }

@@ -33,17 +33,10 @@ impl Places {
             in_use.unwrap_or(if is_hidden { hidden } else { visible })
         };
         // The backups of a directory that `-i` names are next to that directory.
-        let outside = as_dir
-            .map_or(dir, PathBuf::as_path)
-            .with_file_name("backups");
-        let has_own = dir
-            .file_name()
-            .is_some_and(|name| outside.join(name).exists());
+        let outside = as_dir.map_or(dir, PathBuf::as_path).with_file_name("backups");
+        let has_own = dir.file_name().is_some_and(|name| outside.join(name).exists());
         let is_outside = as_dir.is_some() || is_hidden && has_own;
-        let backups = place(
-            "backups",
-            Vec::from_iter(is_outside.then(|| outside.clone())),
-        );
+        let backups = place("backups", Vec::from_iter(is_outside.then(|| outside.clone())));
         Some(Self {
             pki: place("pki", Vec::new()),
             backups: match as_dir.is_some() && !backups.exists() {

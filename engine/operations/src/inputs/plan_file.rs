@@ -21,11 +21,7 @@ const EDITED_HELP: &str = "saved plans can't be edited: make a new one and have 
 
 /// Reads a plan file; none if the file is something else, such as a runbook.
 pub fn read_if_plan(name: &str) -> Result<Option<PlanFile>, Failure> {
-    if looks_like_plan(Path::new(name)) {
-        read(Path::new(name)).map(Some)
-    } else {
-        Ok(None)
-    }
+    if looks_like_plan(Path::new(name)) { read(Path::new(name)).map(Some) } else { Ok(None) }
 }
 
 /// Looks at the content, not the extension.
@@ -50,10 +46,7 @@ pub fn read(path: &Path) -> Result<PlanFile, Failure> {
     if is_fleet_plan(text.as_bytes()) {
         return Err(Failure::input(
             format!("`{shown}` is the plan of a fleet, and this command needs that of one cluster"),
-            format!(
-                "{show} prints its review",
-                show = SHOW.with("FILE --format markdown")
-            ),
+            format!("{show} prints its review", show = SHOW.with("FILE --format markdown")),
         ));
     }
     parse(&shown.to_string(), &text)
@@ -69,18 +62,16 @@ pub fn read_if_fleet_plan(name: &str) -> Result<Option<FleetFile>, Failure> {
     if !is_fleet_plan(&start_of(Path::new(name))) {
         return Ok(None);
     }
-    FleetFile::read(&read_text(Path::new(name))?)
-        .map(Some)
-        .map_err(|error| {
-            let (code, help) = match error {
-                FleetFileError::Form(_) => {
-                    (exit::BAD_INPUT, format!("use the file as {PLAN} saved it"))
-                }
-                FleetFileError::Newer(_) => (exit::BAD_INPUT, Newer::HELP.to_owned()),
-                FleetFileError::Edited(_) => (exit::STALE, EDITED_HELP.to_owned()),
-            };
-            Failure::with_message(code, format!("`{name}`: {error}"), help)
-        })
+    FleetFile::read(&read_text(Path::new(name))?).map(Some).map_err(|error| {
+        let (code, help) = match error {
+            FleetFileError::Form(_) => {
+                (exit::BAD_INPUT, format!("use the file as {PLAN} saved it"))
+            }
+            FleetFileError::Newer(_) => (exit::BAD_INPUT, Newer::HELP.to_owned()),
+            FleetFileError::Edited(_) => (exit::STALE, EDITED_HELP.to_owned()),
+        };
+        Failure::with_message(code, format!("`{name}`: {error}"), help)
+    })
 }
 
 /// `wanted` is the value of `--digest`.

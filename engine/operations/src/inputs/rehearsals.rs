@@ -32,9 +32,7 @@ pub fn last_in_store<'a>(
     store: &Path,
 ) -> Option<(&'a str, ProvenRestore)> {
     let in_store = proven.iter().filter_map(|(file, proof)| {
-        let dir = Path::new(file)
-            .parent()
-            .filter(|dir| dir.parent() == Some(store))?;
+        let dir = Path::new(file).parent().filter(|dir| dir.parent() == Some(store))?;
         Some((dir.file_name()?.to_str()?, *proof))
     });
     in_store.max_by_key(|(_, proof)| proof.at)
@@ -46,11 +44,7 @@ pub fn proven_restores(context: &Context) -> ProvenRestores {
     struct OfFleet(OnceLock<ProvenRestores>);
 
     match context.is_in_fleet() {
-        true => context
-            .shared::<OfFleet>()
-            .0
-            .get_or_init(|| read_journals(context))
-            .clone(),
+        true => context.shared::<OfFleet>().0.get_or_init(|| read_journals(context)).clone(),
         false => read_journals(context),
     }
 }

@@ -23,11 +23,7 @@ pub struct InventoryRequest {
 
 impl InventoryRequest {
     pub fn new(inventory: Vec<String>, variables: &VariableOptions) -> Self {
-        Self {
-            inventory,
-            limit: None,
-            variables: variables.clone(),
-        }
+        Self { inventory, limit: None, variables: variables.clone() }
     }
 
     /// Whether `-i` was given, and not only RUNBOOK_INVENTORY.
@@ -67,17 +63,14 @@ impl VariableOptions {
     /// The values of `-e` that a printed command has to repeat.
     pub(super) fn printed_extra(&self) -> impl Iterator<Item = &String> {
         let implied = self.stateful_set.as_ref().map(|set| &set.extra);
-        self.extra
-            .iter()
-            .filter(move |value| Some(*value) != implied)
+        self.extra.iter().filter(move |value| Some(*value) != implied)
     }
 
     /// Removes the texts with these names from `-e`, and returns them. Files aren't read.
     pub fn take(&mut self, names: &[&str]) -> BTreeMap<String, String> {
         let taken = self.extract(|name, value| names.contains(&name) && value.is_string());
-        let texts = taken
-            .into_iter()
-            .filter_map(|(name, value)| Some((name, value.as_str()?.to_owned())));
+        let texts =
+            taken.into_iter().filter_map(|(name, value)| Some((name, value.as_str()?.to_owned())));
         texts.collect()
     }
 
@@ -89,9 +82,8 @@ impl VariableOptions {
     fn extract(&mut self, is_wanted: impl Fn(&str, &Json) -> bool) -> Vec<(String, Json)> {
         let mut taken = Vec::new();
         self.extra.retain_mut(|text| {
-            let (own, rest): (Vec<_>, Vec<_>) = inline_pairs(text)
-                .into_iter()
-                .partition(|(name, value)| is_wanted(name, value));
+            let (own, rest): (Vec<_>, Vec<_>) =
+                inline_pairs(text).into_iter().partition(|(name, value)| is_wanted(name, value));
             if own.is_empty() {
                 return true;
             }
@@ -137,22 +129,14 @@ pub struct ClusterRequest {
 impl ClusterRequest {
     /// For work that contacts no host.
     pub fn offline(inventory: InventoryRequest, group: &str) -> Self {
-        Self {
-            inventory,
-            connection: ConnectionOptions::default(),
-            group: group.to_owned(),
-        }
+        Self { inventory, connection: ConnectionOptions::default(), group: group.to_owned() }
     }
 
     /// The same request for a list of hosts.
     pub(crate) fn with_hosts(&self, hosts: impl IntoIterator<Item = impl ToString>) -> Self {
         let mut request = self.clone();
-        request.inventory.inventory = vec![
-            hosts
-                .into_iter()
-                .map(|host| host.to_string() + ",")
-                .collect(),
-        ];
+        request.inventory.inventory =
+            vec![hosts.into_iter().map(|host| host.to_string() + ",").collect()];
         request
     }
 
@@ -240,11 +224,6 @@ pub struct RunRequest {
 impl RunRequest {
     /// For a run that is part of something that the operator has already confirmed.
     pub fn confirmed(run: &str, hosts: RunHosts) -> Self {
-        Self {
-            run: run.to_owned(),
-            hosts,
-            yes: true,
-            overrides: BTreeMap::new(),
-        }
+        Self { run: run.to_owned(), hosts, yes: true, overrides: BTreeMap::new() }
     }
 }

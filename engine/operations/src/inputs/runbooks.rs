@@ -42,25 +42,16 @@ pub struct FileLoader {
 
 impl FileLoader {
     pub fn new(dir: Option<&Path>, search: &[PathBuf]) -> Self {
-        Self {
-            dir: dir.map(Path::to_path_buf),
-            search: search.to_vec(),
-        }
+        Self { dir: dir.map(Path::to_path_buf), search: search.to_vec() }
     }
 }
 
 impl Loader for FileLoader {
     fn template(&self, name: &str) -> Result<SourceText, LoaderError> {
         match template(name, self.dir.as_deref()).map_err(|error| unreadable(name, error))? {
-            Some(found) => Ok(SourceText {
-                name: found.name,
-                text: found.text,
-            }),
+            Some(found) => Ok(SourceText { name: found.name, text: found.text }),
             None => {
-                let adjacent = self
-                    .dir
-                    .iter()
-                    .flat_map(|dir| [dir.join("templates"), dir.clone()]);
+                let adjacent = self.dir.iter().flat_map(|dir| [dir.join("templates"), dir.clone()]);
                 let looked_in = adjacent
                     .map(|dir| Path::new(".").join(dir).components().collect::<PathBuf>())
                     .map(|dir| dir.display().to_string())
@@ -74,18 +65,12 @@ impl Loader for FileLoader {
     fn template_beside(&self, name: &str, file: &str) -> Result<Option<SourceText>, LoaderError> {
         let dir = Path::new(file).parent().filter(|_| !is_embedded(file));
         let found = template(name, dir).map_err(|error| unreadable(name, error))?;
-        Ok(found
-            .as_ref()
-            .filter(|found| !is_embedded(&found.name))
-            .map(source_text))
+        Ok(found.as_ref().filter(|found| !is_embedded(&found.name)).map(source_text))
     }
 
     fn import(&self, path: &str, from: &str) -> Result<SourceText, LoaderError> {
         match import(path, from, &self.search) {
-            Ok(Some(found)) => Ok(SourceText {
-                name: found.name,
-                text: found.text,
-            }),
+            Ok(Some(found)) => Ok(SourceText { name: found.name, text: found.text }),
             Ok(None) => {
                 let adjacent = Path::new(from).parent().filter(|_| !is_embedded(from));
                 let looked_in = adjacent
@@ -134,10 +119,7 @@ pub fn check_source(
     found: &SourceFile,
     search: &[PathBuf],
 ) -> Result<(CheckedFile, Vec<Diagnostic>), Vec<Diagnostic>> {
-    runbook_dsl::check_file(
-        source_text(found),
-        &FileLoader::new(found.dir.as_deref(), search),
-    )
+    runbook_dsl::check_file(source_text(found), &FileLoader::new(found.dir.as_deref(), search))
 }
 
 /// The file that `exec NAME` would run instead of the shipped runbook. None if there is no such
@@ -156,10 +138,7 @@ pub(crate) fn modified_copy(name: &str, search: &[PathBuf]) -> Option<SourceFile
 }
 
 fn source_text(found: &SourceFile) -> SourceText {
-    SourceText {
-        name: found.name.clone(),
-        text: found.text.clone(),
-    }
+    SourceText { name: found.name.clone(), text: found.text.clone() }
 }
 
 /// Finds and checks a runbook; shows its warnings.
@@ -185,25 +164,16 @@ pub fn read_with_given(
     let search = &context.environment.runbook_path;
     let found = find(&request.runbook, search)?;
     // The runbook's own errors come before those of the inventory.
-    let (files, members) = hook_files(request, context).map_err(|failure| {
-        check(&found, Site::default(), context)
-            .err()
-            .unwrap_or(failure)
-    })?;
+    let (files, members) = hook_files(request, context)
+        .map_err(|failure| check(&found, Site::default(), context).err().unwrap_or(failure))?;
     let mut hooks = Vec::new();
     for file in files {
-        let dirs = std::iter::once(&file.dir)
-            .chain(search)
-            .map(PathBuf::as_path);
+        let dirs = std::iter::once(&file.dir).chain(search).map(PathBuf::as_path);
         let source = first_in(dirs, &file.name)?
             .ok_or_else(|| Failure::new(exit::BAD_INPUT, file.not_found()))?;
         hooks.push(source_text(&source));
     }
-    let site = Site {
-        hooks: &hooks,
-        has_single_member: members == 1,
-        given,
-    };
+    let site = Site { hooks: &hooks, has_single_member: members == 1, given };
     check(&found, site, context)
 }
 

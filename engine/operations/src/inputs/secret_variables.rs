@@ -30,10 +30,7 @@ pub(crate) fn parameters(context: &Context) -> BTreeSet<String> {
 
 pub fn remember(inventory: &Inventory, arguments: &Arguments, context: &Context) {
     for name in &arguments.secret_variables {
-        let var = inventory
-            .hosts()
-            .first()
-            .and_then(|host| inventory.var(host, name));
+        let var = inventory.hosts().first().and_then(|host| inventory.var(host, name));
         let again = match var.map(|var| var.origin.location.file()) {
             Some("-e") | None => format!("{name}=SECRET"),
             Some(file) => format!("@{file}"),
@@ -50,13 +47,7 @@ pub fn is_masked(name: &str, context: &Context) -> bool {
 
 /// The flags that pass all of them again.
 pub fn flags(context: &Context) -> String {
-    let values = BTreeSet::from_iter(
-        lock(&context.shared::<SecretVariables>().0)
-            .values()
-            .cloned(),
-    );
-    values
-        .iter()
-        .map(|value| format!(" -e {}", quote(value)))
-        .collect()
+    let values =
+        BTreeSet::from_iter(lock(&context.shared::<SecretVariables>().0).values().cloned());
+    values.iter().map(|value| format!(" -e {}", quote(value))).collect()
 }

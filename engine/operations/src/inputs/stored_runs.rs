@@ -39,10 +39,7 @@ pub fn no_run(run: &str, runs: &RunsDir) -> Failure {
 }
 
 pub fn plan_of(records: &[Record]) -> Result<Plan, Failure> {
-    RunState::fold(records)
-        .plan
-        .map(|plan| *plan)
-        .ok_or_else(no_plan)
+    RunState::fold(records).plan.map(|plan| *plan).ok_or_else(no_plan)
 }
 
 pub fn no_plan() -> Failure {

@@ -98,23 +98,14 @@ impl<'a> CaOnHost<'a> {
             return None;
         }
         view.specs.values().find_map(|spec| {
-            let certificate = view
-                .facts(&spec.host)?
-                .certificates
-                .get(&spec.pki_file("ca.crt"))?;
+            let certificate = view.facts(&spec.host)?.certificates.get(&spec.pki_file("ca.crt"))?;
             let layout = Layout::new(&spec.control_pki_dir);
-            let has_other_ca = layout
-                .read_ca()
-                .is_some_and(|own| !BorrowedKey::fits(certificate, &own));
+            let has_other_ca =
+                layout.read_ca().is_some_and(|own| !BorrowedKey::fits(certificate, &own));
             if has_other_ca || layout.ca().key.symlink_metadata().is_ok() {
                 return None;
             }
-            let ca = Self {
-                spec,
-                certificate,
-                key_path: spec.ca_key_file()?,
-                world,
-            };
+            let ca = Self { spec, certificate, key_path: spec.ca_key_file()?, world };
             let (kind, _) = ca.probe_key(0, context)?;
             (kind != FileKind::Absent).then_some(ca)
         })
@@ -147,10 +138,7 @@ impl<'a> CaOnHost<'a> {
         };
         let key = BorrowedKey::new(self.certificate, key.into()).map_err(|fault| {
             Failure::input(
-                format!(
-                    "cannot sign with {place}: the CA {}",
-                    escape(&fault.to_string())
-                ),
+                format!("cannot sign with {place}: the CA {}", escape(&fault.to_string())),
                 format!(
                     "copy the CA's ca.crt and its unencrypted ca.key into {}",
                     layout.dir().display()
@@ -176,10 +164,7 @@ impl<'a> CaOnHost<'a> {
         context: &Context,
     ) -> Option<(FileKind, Option<String>)> {
         let request = ProbeRequest {
-            files: vec![FileQuery {
-                path: self.key_path.clone(),
-                content_limit,
-            }],
+            files: vec![FileQuery { path: self.key_path.clone(), content_limit }],
             ..ProbeRequest::default()
         };
         let answer =

@@ -18,10 +18,7 @@ pub(crate) async fn add_figures(
     world: &RealWorld,
     context: &Context,
 ) {
-    if plan
-        .actions()
-        .any(|planned| matches!(planned.action, Action::RestoreDataDir { .. }))
-    {
+    if plan.actions().any(|planned| matches!(planned.action, Action::RestoreDataDir { .. })) {
         world.count_losses(plan, view).await;
         if let Some(stops) = search_stops(view) {
             context.warn_once(&stops);

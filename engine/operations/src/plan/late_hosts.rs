@@ -41,20 +41,12 @@ pub(super) fn wait_for(
 async fn poll(mut late: BTreeMap<HostName, u64>, planned: &PlannedRun, forks: usize) -> bool {
     let (world, since) = (&planned.access.cluster.world, Instant::now());
     while !late.is_empty() {
-        if late
-            .values()
-            .any(|ms| since.elapsed() >= Duration::from_millis(*ms))
-        {
+        if late.values().any(|ms| since.elapsed() >= Duration::from_millis(*ms)) {
             return false;
         }
         tokio::time::sleep(PAUSE).await;
-        let probes = late
-            .keys()
-            .map(|host| (host.clone(), ProbeRequest::default()));
-        let needs = Needs {
-            hosts: probes.collect(),
-            ..Needs::default()
-        };
+        let probes = late.keys().map(|host| (host.clone(), ProbeRequest::default()));
+        let needs = Needs { hosts: probes.collect(), ..Needs::default() };
         let view = observe(world, &needs, &BTreeMap::new(), forks).await;
         late.retain(|host, _| is_off(host, &view));
     }

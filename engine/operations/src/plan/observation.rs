@@ -114,15 +114,7 @@ impl<F: Fn(&PreparedRequest<'_>, &mut View)> Observer for SimulatedHosts<'_, F> 
 
 async fn observe_simulated(world: &SimWorld, prepared: &PreparedRequest<'_>) -> View {
     let world = Arc::new(world.clone());
-    observe_request(
-        &world,
-        prepared,
-        SIMULATED_FORKS,
-        &mut Probes::default(),
-        |_| {},
-    )
-    .await
-    .view
+    observe_request(&world, prepared, SIMULATED_FORKS, &mut Probes::default(), |_| {}).await.view
 }
 
 /// The units other than etcd that the runbook names on each host. Their names may depend on what

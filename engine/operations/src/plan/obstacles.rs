@@ -28,10 +28,7 @@ pub(super) fn from_error(error: &PlanError, has_view: bool) -> Obstacle {
 /// Any failure is an obstacle, even if it has no offers.
 pub(crate) fn from_failure(failure: Failure) -> Vec<Obstacle> {
     if failure.obstacles.is_empty() {
-        return vec![Obstacle {
-            reason: summary_of(&failure),
-            ..Obstacle::default()
-        }];
+        return vec![Obstacle { reason: summary_of(&failure), ..Obstacle::default() }];
     }
     failure.obstacles
 }
@@ -53,19 +50,14 @@ pub(super) fn add_help_for_hosts(obstacles: &mut [Obstacle], view: &View) {
 
 /// Takes the offers out of the messages, for a caller that goes on to plan them.
 pub fn hide_offers(failure: &mut Failure) {
-    let errors = failure
-        .reports
-        .iter_mut()
-        .filter_map(|report| report.downcast_mut::<PlanError>());
+    let errors = failure.reports.iter_mut().filter_map(|report| report.downcast_mut::<PlanError>());
     errors.for_each(PlanError::hide_offer);
 }
 
 /// A host that can't be set up needn't keep the others from serving.
 pub(super) fn leave_out_hosts(inputs: &Inputs, view: &View) -> Option<Offer> {
     let mut parameters = inputs.checked.parameters().iter();
-    let hosts: Vec<_> = (hosts_to_leave_out(view).into_iter())
-        .map(ToString::to_string)
-        .collect();
+    let hosts: Vec<_> = (hosts_to_leave_out(view).into_iter()).map(ToString::to_string).collect();
     let applies = parameters.any(|known| known.name.value == WITHOUT)
         && inputs.checked.restores_data()
         && !inputs.arguments.contains_key(WITHOUT)

@@ -104,11 +104,7 @@ impl Copies {
         let actions = Vec::from_iter(work.actions.iter().map(|planned| planned.action.clone()));
         for action in &actions {
             let dest = match action {
-                Action::SaveSnapshot {
-                    dest,
-                    from_disk_with: None,
-                    ..
-                }
+                Action::SaveSnapshot { dest, from_disk_with: None, .. }
                 | Action::Download { dest, .. }
                     if PendingBackup::parse(Path::new(dest)).is_none() =>
                 {
@@ -116,17 +112,13 @@ impl Copies {
                 }
                 _ => {
                     return Err(Failure::input(
-                        escape(&format!(
-                            "a running member of `{name}` has to be saved to a file"
-                        )),
+                        escape(&format!("a running member of `{name}` has to be saved to a file")),
                         "name one in the `run` line, as in `with to = copy`".to_owned(),
                     ));
                 }
             };
             self.files.push(dest.into());
-            self.notes.push(format!(
-                "{dest} is a snapshot of {name}, taken for this plan"
-            ));
+            self.notes.push(format!("{dest} is a snapshot of {name}, taken for this plan"));
         }
         let order = Order {
             run: planned.plan.run.clone(),
@@ -144,18 +136,11 @@ impl Copies {
         let failed = |why: String| {
             Failure::with_message(
                 exit::FAILED,
-                escape(&format!(
-                    "`{name}` can't be read: {why}; nothing was changed"
-                )),
+                escape(&format!("`{name}` can't be read: {why}; nothing was changed")),
                 None,
             )
         };
-        let outcomes = planned
-            .access
-            .cluster
-            .world
-            .apply(&work.host, order, sender)
-            .await;
+        let outcomes = planned.access.cluster.world.apply(&work.host, order, sender).await;
         for outcome in outcomes.map_err(|error| failed(error.to_string()))? {
             if let Outcome::Failed { reason, .. } | Outcome::Unknown { reason } = outcome {
                 return Err(failed(reason));

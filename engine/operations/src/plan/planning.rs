@@ -80,10 +80,7 @@ impl Inputs {
     /// Whether the run restores a backup that the command line doesn't name.
     fn may_choose_backup(&self) -> bool {
         let is_named = |parameter: &Parameter| {
-            let given = self
-                .arguments
-                .get(&parameter.name.value)
-                .and_then(|value| value.as_str());
+            let given = self.arguments.get(&parameter.name.value).and_then(|value| value.as_str());
             given.map(SnapshotName::from).is_some_and(|name| {
                 !matches!(
                     name.location(),
@@ -100,10 +97,7 @@ impl Inputs {
     /// Whether the store is silent, and the run is a recovery, which doesn't wait for it.
     fn goes_on_without(&self, backups: &Backups) -> bool {
         runbook_plan::recovers_from_disk(&self.checked)
-            && matches!(
-                backups.promptly(Backups::list_recent),
-                Err(BackupError::Silent(_))
-            )
+            && matches!(backups.promptly(Backups::list_recent), Err(BackupError::Silent(_)))
     }
 
     /// Whether the hosts have another name for the cluster. A runbook for other hosts doesn't ask them.
@@ -111,9 +105,7 @@ impl Inputs {
         let defaults = self.inventory.defaults();
         let name = defaults.cluster.as_deref().unwrap_or(MEMBER_GROUP);
         if defaults.disputed_cluster.is_none()
-            || self
-                .prepare()
-                .is_ok_and(|prepared| prepared.cluster() != name)
+            || self.prepare().is_ok_and(|prepared| prepared.cluster() != name)
         {
             return Ok(false);
         }
@@ -157,15 +149,10 @@ impl Inputs {
         let checked = read_with_hooks(request, context)?;
         let reason = request.reason.clone().unwrap_or_default();
         let (inventory, mut extra) = inventories::read_for_runbook(request, &checked, context)?;
-        let uses_backups = checked
-            .parameters()
-            .iter()
-            .any(|p| *p.ty.item() == Type::Backup);
+        let uses_backups = checked.parameters().iter().any(|p| *p.ty.item() == Type::Backup);
         let with_store = || {
-            let (sources, group) = (
-                request.inventory.sources(context),
-                inventory.resolve_group("etcd"),
-            );
+            let (sources, group) =
+                (request.inventory.sources(context), inventory.resolve_group("etcd"));
             backups::for_run(&sources, &inventory, group, &request.connection, context)
                 .map(LocalFiles::with_backups)
         };
@@ -212,10 +199,7 @@ impl Inputs {
     pub fn use_found(&mut self, saved: &BTreeMap<HostName, MemberSpec>) {
         let group = self.inventory.resolve_group("etcd");
         let known = saved.iter().filter_map(|(host, earlier)| {
-            let spec = self
-                .inventory
-                .member_spec(host, group, &self.connection)
-                .ok()?;
+            let spec = self.inventory.member_spec(host, group, &self.connection).ok()?;
             Some((host.clone(), spec.with_found(earlier)))
         });
         self.inventory.set_installed_members(known.collect());
@@ -232,9 +216,7 @@ impl Inputs {
             run: &self.run,
             tool: self.tool,
             files: &*self.files,
-            now: self
-                .dry_run_time_s
-                .unwrap_or_else(|| jiff::Timestamp::now().as_second()),
+            now: self.dry_run_time_s.unwrap_or_else(|| jiff::Timestamp::now().as_second()),
         }
     }
 
@@ -265,18 +247,9 @@ fn unplannable(errors: Vec<PlanError>) -> Failure {
 
 fn failure(errors: Vec<PlanError>, has_view: bool) -> Failure {
     let is_refusal = errors.iter().any(|error| error.kind().is_refusal());
-    let code = if is_refusal {
-        exit::REFUSED
-    } else {
-        exit::BAD_INPUT
-    };
-    let obstacles = errors
-        .iter()
-        .map(|error| obstacles::from_error(error, has_view));
-    Failure {
-        obstacles: obstacles.collect(),
-        ..Failure::all(code, errors)
-    }
+    let code = if is_refusal { exit::REFUSED } else { exit::BAD_INPUT };
+    let obstacles = errors.iter().map(|error| obstacles::from_error(error, has_view));
+    Failure { obstacles: obstacles.collect(), ..Failure::all(code, errors) }
 }
 
 /// Checks the snapshots that the run reads. No host is contacted.
@@ -289,12 +262,8 @@ pub async fn check_snapshots(
     for (path, sha256) in &prepared.needs().snapshots {
         let facts = world.snapshot(path, sha256.as_deref()).await;
         let given = Path::new(path.original());
-        let found = world
-            .backup_keys()
-            .memory
-            .searched(given)
-            .transpose()
-            .map_err(BackupError::from)?;
+        let found =
+            world.backup_keys().memory.searched(given).transpose().map_err(BackupError::from)?;
         if let Some(found) = &found {
             announce_found(given, found.origin(), context);
             if let Some(warning) = found.newer_unread() {
@@ -317,10 +286,7 @@ pub async fn check_snapshots(
             if let Some(hint) = prepared.hint_for_missing_snapshot() {
                 help = format!("{help}; {hint}");
             }
-            return Err(Failure::input(
-                format!("there is no snapshot `{path}`"),
-                help,
-            ));
+            return Err(Failure::input(format!("there is no snapshot `{path}`"), help));
         }
         let may_lack_hash =
             inputs.may_lack_hash || inputs.overrides.contains_key(WITHOUT_HASH_OVERRIDE);
@@ -349,11 +315,7 @@ pub fn snapshot_failure(
     may_lack_hash: bool,
 ) -> Option<Failure> {
     let is_on_host = path.on_host().is_some();
-    let harmless = if is_on_host {
-        "nothing was changed"
-    } else {
-        "no host was contacted"
-    };
+    let harmless = if is_on_host { "nothing was changed" } else { "no host was contacted" };
     if facts.refused.is_empty() && !facts.has_hash && !may_lack_hash {
         return Some(Failure::input(
             format!(
@@ -366,10 +328,7 @@ pub fn snapshot_failure(
     }
     (!facts.refused.is_empty()).then(|| {
         Failure::input(
-            format!(
-                "`{path}` isn't a valid snapshot: {}",
-                facts.refused.join("; ")
-            ),
+            format!("`{path}` isn't a valid snapshot: {}", facts.refused.join("; ")),
             if is_on_host {
                 format!("name another snapshot; {harmless}")
             } else {
@@ -381,18 +340,9 @@ pub fn snapshot_failure(
 
 /// A new run ID: time, runbook, and a random part for runs within the same second.
 pub fn run_id(runbook: &str, context: &Context) -> String {
-    let (now, chance) = (
-        jiff::Timestamp::now(),
-        context
-            .shared::<RunCounter>()
-            .0
-            .fetch_add(1, Ordering::Relaxed),
-    );
-    format!(
-        "{}-{runbook}-{:06x}",
-        now.strftime("%Y%m%dT%H%M%SZ"),
-        chance & 0xff_ffff
-    )
+    let (now, chance) =
+        (jiff::Timestamp::now(), context.shared::<RunCounter>().0.fetch_add(1, Ordering::Relaxed));
+    format!("{}-{runbook}-{:06x}", now.strftime("%Y%m%dT%H%M%SZ"), chance & 0xff_ffff)
 }
 
 /// It counts on from a random start, so that no two clusters of a fleet get the same ID.

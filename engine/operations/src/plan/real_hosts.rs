@@ -60,22 +60,14 @@ impl PlannedRun {
         let variables = self.access.extra.variables.iter();
         let variables = variables.map(|(name, value)| format!("{name}={value}"));
         let facts = [
-            (
-                "inventory",
-                self.request.inventory.sources(context).join(", "),
-            ),
+            ("inventory", self.request.inventory.sources(context).join(", ")),
             ("variables", Vec::from_iter(variables).join(", ")),
             ("addresses", addresses.join(", ")),
-            (
-                "cluster id",
-                id.map(|id| format!("{id:x}")).unwrap_or_default(),
-            ),
+            ("cluster id", id.map(|id| format!("{id:x}")).unwrap_or_default()),
             ("planned", saved.unwrap_or_default()),
         ];
         let known = facts.into_iter().filter(|(_, value)| !value.is_empty());
-        known
-            .map(|(label, value)| LabeledValue::new(label, value))
-            .collect()
+        known.map(|(label, value)| LabeledValue::new(label, value)).collect()
     }
 
     /// A run that is in this one's way, or has stopped halfway. Backups don't mind either.
@@ -108,10 +100,9 @@ impl PlannedRun {
     /// Fails if no host responded. Such a plan has no steps, and all its guards are unknown.
     pub fn check_reached(&self) -> Result<(), Failure> {
         match exit_code(self) {
-            code if code != exit::OK && self.view.is_out_of_reach() => Err(Failure {
-                code,
-                ..unreachable_failure(&self.view)
-            }),
+            code if code != exit::OK && self.view.is_out_of_reach() => {
+                Err(Failure { code, ..unreachable_failure(&self.view) })
+            }
             _ => Ok(()),
         }
     }
@@ -148,10 +139,7 @@ fn with_way_around(error: PlanningError<Failure>, inputs: &Inputs) -> Failure {
     match &error {
         PlanningError::Plan(_, view) if view.is_out_of_reach() => {
             let unreachable = unreachable_failure(view);
-            return Failure {
-                code: Failure::from(error).code,
-                ..unreachable
-            };
+            return Failure { code: Failure::from(error).code, ..unreachable };
         }
         PlanningError::Plan(_, view) => offer = leave_out_hosts(inputs, view),
         PlanningError::Request(errors)
@@ -242,17 +230,9 @@ impl<'a> RealHosts<'a> {
         cluster.world.hide(prepared.secrets());
         cluster.world.hide(inventory.inherited_secret_texts());
         let (needs, keys) = (prepared.needs(), cluster.world.backup_keys());
-        let of_keys = needs
-            .keys
-            .iter()
-            .filter_map(|query| query.snapshot.as_deref().map(SnapshotName::from));
-        for path in needs
-            .snapshots
-            .keys()
-            .chain(&needs.wal_base)
-            .cloned()
-            .chain(of_keys)
-        {
+        let of_keys =
+            needs.keys.iter().filter_map(|query| query.snapshot.as_deref().map(SnapshotName::from));
+        for path in needs.snapshots.keys().chain(&needs.wal_base).cloned().chain(of_keys) {
             let group = prepared.group();
             host_snapshots::fetch(&path, keys, inventory, group, self.options, self.context)
                 .await?;
@@ -325,11 +305,7 @@ impl Observer for RealHosts<'_> {
         let view = self.observe_with(access, prepared).await;
         // Such a member's variables have their defaults, and the plan would change the wrong thing.
         for host in view.specs.keys().filter(|host| view.facts(host).is_some()) {
-            if let Some(other) = self
-                .inputs
-                .inventory
-                .missing_facts(host, prepared.group())
-                .first()
+            if let Some(other) = self.inputs.inventory.missing_facts(host, prepared.group()).first()
             {
                 return Err(Failure::with_message(
                     exit::UNREACHABLE,
@@ -344,10 +320,7 @@ impl Observer for RealHosts<'_> {
     }
 
     async fn run_probes(&mut self, prepared: &PreparedRequest<'_>, view: View) -> View {
-        let has_probes = self
-            .last
-            .as_ref()
-            .is_some_and(|last| !last.needs.programs().is_empty());
+        let has_probes = self.last.as_ref().is_some_and(|last| !last.needs.programs().is_empty());
         if self.probes.must_wait
             && has_probes
             && let Some(access) = self.access.take()

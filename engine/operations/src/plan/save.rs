@@ -27,11 +27,8 @@ pub fn with_absolute_paths(
     let files = LocalFiles::default();
     let mut request = request.clone();
     let found = find(&request.runbook, &context.environment.runbook_path)?;
-    request.runbook = if found.name.starts_with(EMBEDDED) {
-        found.name
-    } else {
-        files.absolute(&found.name)
-    };
+    request.runbook =
+        if found.name.starts_with(EMBEDDED) { found.name } else { files.absolute(&found.name) };
     request.inventory.inventory = request.inventory.sources(context);
     for inventory in &mut request.inventory.inventory {
         *inventory = absolute_inventory(inventory);
@@ -76,9 +73,7 @@ pub fn saved_plan(
     );
     let connections = &planned.access.cluster.connections;
     let mut facts = collect_facts(&planned.view, &planned.plan, connections);
-    facts
-        .control
-        .extend(local_scripts(&planned.plan, &*inputs.files));
+    facts.control.extend(local_scripts(&planned.plan, &*inputs.files));
     SavedPlan {
         made_s,
         expires_s: made_s.saturating_add(valid_s),
@@ -111,19 +106,8 @@ pub fn save(
         write_plan_file(&saved).map_err(|e| Failure::with_message(exit::INTERNAL, e, None))?;
     write(file, &text)?;
     let name = file.display().to_string();
-    let command = exec_saved(
-        &name,
-        &digest,
-        &saved.asked.secrets,
-        &planned.request,
-        context,
-    );
-    Ok(SavedFile {
-        file: file.to_owned(),
-        digest,
-        expires_s: saved.expires_s,
-        command,
-    })
+    let command = exec_saved(&name, &digest, &saved.asked.secrets, &planned.request, context);
+    Ok(SavedFile { file: file.to_owned(), digest, expires_s: saved.expires_s, command })
 }
 
 /// Writes atomically, readable only by its owner: a plan reveals a lot about the hosts.

@@ -46,10 +46,7 @@ pub fn login_flags(request: &RunbookRequest, access: &HostAccess) -> Login {
         ask_become_pass: connection.ask_become_pass,
         become_user: connection.become_user.clone(),
         transport: connection.transport.clone(),
-        directory: access
-            .directory
-            .as_ref()
-            .map(|dir| dir.display().to_string()),
+        directory: access.directory.as_ref().map(|dir| dir.display().to_string()),
         not_stored: not_stored(connection, &request.inventory.variables, &access.extra),
     }
 }
@@ -66,14 +63,8 @@ fn not_stored(
         ("--playbook-dir", &variables.playbook_dir),
     ];
     let flags = flags.iter().filter(|(_, value)| value.is_some());
-    let secrets = extra
-        .secret_variables
-        .iter()
-        .map(|name| format!("-e {name}"));
-    flags
-        .map(|(flag, _)| (*flag).to_owned())
-        .chain(secrets)
-        .collect()
+    let secrets = extra.secret_variables.iter().map(|name| format!("-e {name}"));
+    flags.map(|(flag, _)| (*flag).to_owned()).chain(secrets).collect()
 }
 
 /// Moves the variables that a run didn't store to the secret ones, and returns their names. Only the
@@ -98,17 +89,10 @@ pub fn check_given_again(
     extra: &Arguments,
 ) -> Result<(), Failure> {
     let given = not_stored(connection, variables, extra);
-    match login
-        .not_stored
-        .iter()
-        .find(|option| !given.contains(option))
-    {
+    match login.not_stored.iter().find(|option| !given.contains(option)) {
         Some(option) => Err(Failure::with_message(
             exit::USAGE,
-            format!(
-                "it was planned with `{}`, whose value isn't stored",
-                escape(option)
-            ),
+            format!("it was planned with `{}`, whose value isn't stored", escape(option)),
             "pass that option again".to_owned(),
         )),
         None => Ok(()),
@@ -126,22 +110,14 @@ pub fn apply_saved_login(
     let is_here = |key: &String| key.starts_with('~') || Path::new(key).exists();
     connection.private_key = key.or_else(|| login.private_key.clone().filter(is_here));
     connection.r#become |= login.r#become;
-    connection.become_user = connection
-        .become_user
-        .take()
-        .or_else(|| login.become_user.clone());
-    connection.transport = connection
-        .transport
-        .take()
-        .or_else(|| login.transport.clone());
+    connection.become_user = connection.become_user.take().or_else(|| login.become_user.clone());
+    connection.transport = connection.transport.take().or_else(|| login.transport.clone());
     variables.directory = login.directory.clone().filter(is_here).map(Into::into);
 }
 
 /// Puts recorded values of `-e` before those that are given now.
 pub fn apply_saved_variables(variables: &mut VariableOptions, saved: &BTreeMap<String, Json>) {
     if !saved.is_empty() {
-        variables
-            .extra
-            .insert(0, Json::from_iter(saved.clone()).to_string());
+        variables.extra.insert(0, Json::from_iter(saved.clone()).to_string());
     }
 }

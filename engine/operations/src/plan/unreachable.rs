@@ -15,11 +15,7 @@ pub(super) fn offline_hint() -> String {
 }
 
 pub fn unreachable_failure(view: &View) -> Failure {
-    let errors: Vec<&HostError> = view
-        .hosts
-        .values()
-        .filter_map(|r| r.as_ref().err())
-        .collect();
+    let errors: Vec<&HostError> = view.hosts.values().filter_map(|r| r.as_ref().err()).collect();
     let mut help = errors.first().map(|error| error.help().to_owned());
     // A restore has to be possible without a lost control plane. A host that refuses a login is
     // still up, so it must not be skipped.
@@ -57,11 +53,7 @@ pub fn unreachable_failure(view: &View) -> Failure {
         let texts: Vec<_> = errors.iter().map(ToString::to_string).collect();
         texts.join("\n")
     };
-    Failure::with_message(
-        exit::UNREACHABLE,
-        format!("{text}; nothing was changed"),
-        help,
-    )
+    Failure::with_message(exit::UNREACHABLE, format!("{text}; nothing was changed"), help)
 }
 
 /// Logins that share a busy processor all take too long together.
@@ -101,10 +93,7 @@ mod tests {
         let mut view = View::default();
         for n in 0..count {
             let host = HostName::new(format!("h{n}"));
-            let error = HostError::Unreachable {
-                host: host.clone(),
-                detail: detail.to_owned(),
-            };
+            let error = HostError::Unreachable { host: host.clone(), detail: detail.to_owned() };
             view.hosts.insert(host, Err(error));
         }
         let failure = unreachable_failure(&view);

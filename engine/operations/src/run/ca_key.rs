@@ -66,56 +66,34 @@ pub(super) fn borrow_again(
     };
     Err(Failure::input(
         "the rest of the run needs the CA's key; nothing was changed",
-        escape(&format!(
-            "{way_out}, or copy the key to {}",
-            key_file.display()
-        )),
+        escape(&format!("{way_out}, or copy the key to {}", key_file.display())),
     ))
 }
 
 async fn read_cas(run: &OpenRun, forks: usize) -> View {
     let members = &run.hosts.members;
     let probes = members.iter().map(|(host, spec)| {
-        let request = ProbeRequest {
-            certificates: vec![spec.pki_file("ca.crt")],
-            ..ProbeRequest::default()
-        };
+        let request =
+            ProbeRequest { certificates: vec![spec.pki_file("ca.crt")], ..ProbeRequest::default() };
         (host.clone(), request)
     });
-    let needs = Needs {
-        hosts: probes.collect(),
-        ..Needs::default()
-    };
+    let needs = Needs { hosts: probes.collect(), ..Needs::default() };
     observe(&run.hosts.world, &needs, members, forks).await
 }
 
 /// The path of the CA's key, if the remaining steps sign with it, and it won't be there by then.
 fn missing_key(plan: &Plan, state: &RunState) -> Option<PathBuf> {
     let left = steps_that_may_run(plan, state, false);
-    let steps = plan
-        .steps()
-        .filter(|step| step.skipped.is_none() && left.contains(&step.number));
-    for planned in steps
-        .flat_map(|step| &step.work)
-        .flat_map(|work| &work.actions)
-    {
+    let steps = plan.steps().filter(|step| step.skipped.is_none() && left.contains(&step.number));
+    for planned in steps.flat_map(|step| &step.work).flat_map(|work| &work.actions) {
         match &planned.action {
-            Action::RotateCa {
-                to: Rotation::Switch,
-                ..
-            } => return None,
+            Action::RotateCa { to: Rotation::Switch, .. } => return None,
             Action::RestoreSecrets { files, .. } if files.iter().any(|name| name == "ca.key") => {
                 return None;
             }
-            Action::IssueCertificates {
-                dir,
-                cluster,
-                members,
-                days,
-                renew_s,
-                makes,
-                aside,
-            } if !makes.is_empty() => {
+            Action::IssueCertificates { dir, cluster, members, days, renew_s, makes, aside }
+                if !makes.is_empty() =>
+            {
                 let ca = Layout::new(dir).ca();
                 if ca.key.exists() || makes.iter().any(|path| Path::new(path) == ca.key) {
                     return None;

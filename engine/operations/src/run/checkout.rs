@@ -70,10 +70,7 @@ fn paths(saved: &SavedPlan) -> Vec<String> {
 fn replace_in_json(json: Json, moves: &BTreeMap<String, String>) -> Json {
     match json {
         Json::String(text) => replace(&text, moves).into(),
-        Json::Array(items) => items
-            .into_iter()
-            .map(|item| replace_in_json(item, moves))
-            .collect(),
+        Json::Array(items) => items.into_iter().map(|item| replace_in_json(item, moves)).collect(),
         Json::Object(fields) => fields
             .into_iter()
             .map(|(name, value)| (replace(&name, moves), replace_in_json(value, moves)))

@@ -120,11 +120,7 @@ pub(super) fn ask_to_continue(
     context: &Context,
 ) -> Result<(), Failure> {
     // The executor explains why such a run can't continue.
-    let check = if is_rollback {
-        check_rollback
-    } else {
-        check_resume
-    };
+    let check = if is_rollback { check_rollback } else { check_resume };
     let is_undone = is_rollback || state.rollback.is_some();
     if !context.ui.can_confirm()
         || check(plan, state).is_err()
@@ -133,11 +129,7 @@ pub(super) fn ask_to_continue(
         return Ok(());
     }
 
-    context.ui.notify(Notice::Continuing {
-        plan,
-        state,
-        is_undone,
-    });
+    context.ui.notify(Notice::Continuing { plan, state, is_undone });
     let verb = if is_undone { "Roll back" } else { "Resume" };
     ask(format!("{verb} this {}?", escape(&plan.runbook)), context)
 }

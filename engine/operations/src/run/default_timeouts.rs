@@ -15,20 +15,15 @@ use runbook_model::reasons::ValueSource;
 pub(super) fn steps_with_default_timeout(plan: &Plan) -> BTreeSet<usize> {
     // The user's own runbook has the user's own defaults.
     let is_shipped_plan = plan.sources.first().is_some_and(is_shipped);
-    let parameters = if is_shipped_plan {
-        plan.parameters.as_slice()
-    } else {
-        &[]
-    };
+    let parameters = if is_shipped_plan { plan.parameters.as_slice() } else { &[] };
     let mut by_source = BTreeMap::new();
     let mut numbers = BTreeSet::new();
     for step in plan.all_steps().filter(|step| may_transfer(step)) {
         let Some(source) = plan.sources.get(step.place.source) else {
             continue;
         };
-        let starts = by_source
-            .entry(step.place.source)
-            .or_insert_with(|| default_steps(source, parameters));
+        let starts =
+            by_source.entry(step.place.source).or_insert_with(|| default_steps(source, parameters));
         if starts.contains(&step.place.start) {
             numbers.insert(step.number);
         }
@@ -128,20 +123,11 @@ mod tests {
 "#;
 
     fn titles(name: &str, patience: ValueSource) -> Vec<&'static str> {
-        let source = Source {
-            name: name.to_owned(),
-            sha256: String::new(),
-            text: TEXT.to_owned(),
-        };
-        let parameter = Parameter {
-            name: "patience".to_owned(),
-            value: "5m".to_owned(),
-            from: patience,
-        };
+        let source = Source { name: name.to_owned(), sha256: String::new(), text: TEXT.to_owned() };
+        let parameter =
+            Parameter { name: "patience".to_owned(), value: "5m".to_owned(), from: patience };
         let starts = default_steps(&source, &[parameter]).into_iter();
-        starts
-            .map(|start| TEXT[start..].split('"').nth(1).unwrap())
-            .collect()
+        starts.map(|start| TEXT[start..].split('"').nth(1).unwrap()).collect()
     }
 
     #[test]

@@ -73,11 +73,7 @@ impl DriftCheck<'_> {
     /// changes that they lead to are compared.
     fn compared(&self, sources: &[Source]) -> Vec<Source> {
         let may_differ = |s: &Source| self.is_of_other_version() && s.name.starts_with(EMBEDDED);
-        sources
-            .iter()
-            .filter(|s| !may_differ(s))
-            .map(without_byte_order_mark)
-            .collect()
+        sources.iter().filter(|s| !may_differ(s)).map(without_byte_order_mark).collect()
     }
 
     /// Refuses if a runbook or template has changed. Texts are compared without parsing: an edited
@@ -172,9 +168,7 @@ impl DriftCheck<'_> {
         self.refuse(detect_drift(before, (seen, &now)))?;
 
         let [leases_then, leases_now] = [&saved.plan, &now].map(|plan| {
-            let uploads = plan
-                .actions()
-                .filter_map(|planned| planned.action.lease_removal());
+            let uploads = plan.actions().filter_map(|planned| planned.action.lease_removal());
             uploads.map(|(_, removal)| removal).collect::<Vec<_>>()
         });
         if self.is_moved || leases_then != leases_now {
@@ -232,18 +226,10 @@ impl DriftCheck<'_> {
         let answered = |host: &HostName| {
             let things = self.saved.facts.hosts.get(host);
             let host = things.and_then(|t| t.get("host"));
-            host.and_then(|h| h.get("answers"))
-                .is_some_and(|a| a == "yes")
+            host.and_then(|h| h.get("answers")).is_some_and(|a| a == "yes")
         };
-        let silent = view
-            .hosts
-            .iter()
-            .any(|(h, answer)| answer.is_err() && answered(h));
-        if silent {
-            Err(unreachable_failure(view))
-        } else {
-            Ok(())
-        }
+        let silent = view.hosts.iter().any(|(h, answer)| answer.is_err() && answered(h));
+        if silent { Err(unreachable_failure(view)) } else { Ok(()) }
     }
 
     /// Fails if there are differences.
@@ -255,10 +241,7 @@ impl DriftCheck<'_> {
         if found.is_empty() {
             return Ok(());
         }
-        self.context.ui.notify(Notice::PlanDrift {
-            made_s: self.saved.made_s,
-            drift: &found,
-        });
+        self.context.ui.notify(Notice::PlanDrift { made_s: self.saved.made_s, drift: &found });
         let count = match found.len() {
             1 => "one difference".to_owned(),
             n => format!("{n} differences"),

@@ -18,10 +18,7 @@ pub fn list_runs(hosts: &RunHosts, context: &Context) -> Result<Vec<ListedRun>, 
         return stored_here(context);
     }
     let runs = context.block_on(history(hosts, context))?;
-    Ok(runs
-        .into_iter()
-        .map(|run| ListedRun::Run(run.into()))
-        .collect())
+    Ok(runs.into_iter().map(|run| ListedRun::Run(run.into())).collect())
 }
 
 pub enum ListedRun {
@@ -36,21 +33,12 @@ pub enum ListedRun {
 fn stored_here(context: &Context) -> Result<Vec<ListedRun>, Failure> {
     let runs = runs_dir(context);
     let row = |run: String| match runs.read(&run) {
-        Ok(records) => ListedRun::Run(Box::new(summarize(&records).unwrap_or(RunSummary {
-            run,
-            ..RunSummary::default()
-        }))),
-        Err(error) => ListedRun::Unreadable {
-            run,
-            error: error.to_string(),
-        },
+        Ok(records) => ListedRun::Run(Box::new(
+            summarize(&records).unwrap_or(RunSummary { run, ..RunSummary::default() }),
+        )),
+        Err(error) => ListedRun::Unreadable { run, error: error.to_string() },
     };
-    Ok(runs
-        .list()
-        .map_err(unreadable)?
-        .into_iter()
-        .map(row)
-        .collect())
+    Ok(runs.list().map_err(unreadable)?.into_iter().map(row).collect())
 }
 
 /// The runs in the histories of the members' hosts, oldest first.
@@ -87,11 +75,7 @@ async fn newest_records(
     if let Some(records) = local.clone().filter(|_| request.inventory.is_empty()) {
         let state = Some(RunState::fold(&records)).filter(|state| state.can_be_overtaken(false));
         let overtaken = state.and_then(|state| overtaken_here(&state, &runs));
-        return Ok(RecordedRun {
-            run,
-            records,
-            overtaken,
-        });
+        return Ok(RecordedRun { run, records, overtaken });
     }
     let (hosts, survey) = InventoryHosts::of_run(&run, request, context).await?;
     let of_hosts = survey.newest(None).map_err(|error| copy_failure(&error))?;
@@ -102,22 +86,10 @@ async fn newest_records(
         context.warn(format!("the latest records may be missing: {error}"));
     }
     let state = RunState::fold(&records);
-    let Some(plan) = state
-        .plan
-        .as_ref()
-        .filter(|_| state.can_be_overtaken(false))
-    else {
-        return Ok(RecordedRun {
-            run,
-            records,
-            overtaken: None,
-        });
+    let Some(plan) = state.plan.as_ref().filter(|_| state.can_be_overtaken(false)) else {
+        return Ok(RecordedRun { run, records, overtaken: None });
     };
     let involved = survey.involved(Some(plan));
     let overtaken = overtaken_on(&involved, &hosts.world, plan, &runs).await;
-    Ok(RecordedRun {
-        run,
-        records,
-        overtaken,
-    })
+    Ok(RecordedRun { run, records, overtaken })
 }

@@ -29,11 +29,7 @@ pub struct InventoryHosts {
 impl InventoryHosts {
     /// No host is contacted yet.
     fn new(request: &RunHosts, context: &Context) -> Result<Self, Failure> {
-        let ClusterRequest {
-            inventory: sources,
-            connection,
-            group,
-        } = request.cluster();
+        let ClusterRequest { inventory: sources, connection, group } = request.cluster();
         let inventory = inventories::read(&sources, context)?;
         let (hosts, specs) = match (&request.group, inventory.hosts_of(&group)) {
             (None, None) => (inventory.hosts().to_vec(), Vec::new()),
@@ -56,11 +52,7 @@ impl InventoryHosts {
             ..Target::hosts(&inventory, &hosts)
         };
         let world = Cluster::open(target, &connection, context)?.world;
-        Ok(Self {
-            world,
-            hosts,
-            cluster,
-        })
+        Ok(Self { world, hosts, cluster })
     }
 
     /// The hosts that may know a run, and what they know. A runbook can also work on hosts that
@@ -78,10 +70,7 @@ impl InventoryHosts {
         }
         let inventory = inventories::read(&request.inventory_or_default(), context)?;
         let (connection, overrides) = (&request.connection, overrides(&request.connection));
-        let others = inventory
-            .hosts()
-            .iter()
-            .filter(|host| !members.hosts.contains(host));
+        let others = inventory.hosts().iter().filter(|host| !members.hosts.contains(host));
         let reachable = others.filter(|host| inventory.connection(host, &overrides).is_ok());
         let hosts: Vec<_> = reachable.cloned().collect();
         let mut others = Self {
@@ -92,11 +81,7 @@ impl InventoryHosts {
         let mut found = others.survey(run).await;
         found.hosts.retain(|_, kept| kept.as_ref().is_ok_and(knows));
         others.hosts = found.hosts.keys().cloned().collect();
-        Ok(if others.hosts.is_empty() {
-            (members, survey)
-        } else {
-            (others, found)
-        })
+        Ok(if others.hosts.is_empty() { (members, survey) } else { (others, found) })
     }
 
     pub async fn survey(&self, run: &str) -> Survey {
@@ -118,9 +103,7 @@ impl ClusterHistory {
         let Observed { view, world, .. } =
             observe_all(&request.cluster(), Inquiry::default(), None, context).await?;
         let members = view.specs;
-        let hosts = members
-            .values()
-            .map(|m| (m.host.clone(), m.cluster.clone()));
+        let hosts = members.values().map(|m| (m.host.clone(), m.cluster.clone()));
         let history = History::read(&world, hosts.collect()).await;
         if let Some(error) = history.total_failure() {
             return Err(host_failure(error));
@@ -135,11 +118,7 @@ impl ClusterHistory {
             };
             context.warn(text);
         }
-        Ok(Self {
-            history,
-            members,
-            world,
-        })
+        Ok(Self { history, members, world })
     }
 }
 

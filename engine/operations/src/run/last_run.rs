@@ -53,9 +53,7 @@ pub fn with_earlier_run(
     }
     let (runs, hosts) = (runs_dir(context), &request.hosts);
     let last = context.block_on(resolve_run(&request.run, hosts, &runs, context));
-    let earlier = last
-        .ok()
-        .and_then(|(id, _)| unfinished_before(&id, is_rollback, &runs));
+    let earlier = last.ok().and_then(|(id, _)| unfinished_before(&id, is_rollback, &runs));
     if let Some(id) = earlier {
         let flags = connection_flags(&hosts.inventory, &hosts.variables, &hosts.connection);
         let subcommand = if is_rollback { ROLLBACK } else { RESUME };
@@ -136,9 +134,7 @@ async fn last_of_cluster(
         plan.is_some_and(|plan| has_member_of(plan, &cluster.members))
             || has_inventory(&state, request)
     };
-    let own = stored
-        .into_iter()
-        .rfind(|id| !is_known(id) && is_related(id));
+    let own = stored.into_iter().rfind(|id| !is_known(id) && is_related(id));
     own.or(last).ok_or_else(|| {
         let help = "runs of earlier releases are only stored on the machine that started them";
         Failure::input(
@@ -164,10 +160,7 @@ pub fn has_member_of(plan: &Plan, members: &BTreeMap<HostName, MemberSpec>) -> b
 
 /// Without `--group`, a run on other hosts of the same inventory is meant, too.
 fn has_inventory(state: &RunState, request: &RunHosts) -> bool {
-    let given = request
-        .inventory
-        .iter()
-        .map(|name| absolute_inventory(name));
+    let given = request.inventory.iter().map(|name| absolute_inventory(name));
     let given: Vec<_> = given.collect();
     let recorded = state.connections.as_deref();
     request.group.is_none() && recorded.is_some_and(|recorded| recorded.inventory == given)

@@ -144,9 +144,7 @@ fn request_with(
     secrets.retain(|name| !arguments.contains_key(name));
     variables.inherited_secrets = secrets;
 
-    let values = arguments
-        .iter()
-        .map(|(name, value)| extra_value(name, value));
+    let values = arguments.iter().map(|(name, value)| extra_value(name, value));
     variables.extra.extend(values);
     variables.has_parameters = false;
     Ok(request)
@@ -167,12 +165,9 @@ fn secrets_so_far(first: &RunbookRequest, plan: &Plan, context: &Context) -> BTr
 fn extra_value(name: &str, value: &Json) -> String {
     let is_simple = |item: &Json| {
         let is_plain = |c: char| c.is_alphanumeric() || "_-+./:@".contains(c);
-        item.as_str()
-            .is_some_and(|text| !text.is_empty() && text.chars().all(is_plain))
+        item.as_str().is_some_and(|text| !text.is_empty() && text.chars().all(is_plain))
     };
-    let items = value
-        .as_array()
-        .map_or(std::slice::from_ref(value), Vec::as_slice);
+    let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     if !items.is_empty() && items.iter().all(is_simple) {
         return format!("{name}={}", value_text(value));
     }
@@ -368,18 +363,10 @@ pub(crate) fn leave_again(
 ) -> Result<(), Failure> {
     // Another control node has the journal. The commands then say which outputs they lack.
     let records = runs_dir(context).read(&plan.run).unwrap_or_default();
-    let Observed { world, .. } = context.block_on(observe_all(
-        &request.cluster(),
-        Inquiry::default(),
-        None,
-        context,
-    ))?;
-    let origin = Origin {
-        plan: plan.clone(),
-        request: request.clone(),
-        world,
-        context: context.clone(),
-    };
+    let Observed { world, .. } =
+        context.block_on(observe_all(&request.cluster(), Inquiry::default(), None, context))?;
+    let origin =
+        Origin { plan: plan.clone(), request: request.clone(), world, context: context.clone() };
     let note = "unless you have already run it";
     origin.leave_due(with_outputs(plan, &records), Some(note))
 }

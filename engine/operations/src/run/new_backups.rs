@@ -71,9 +71,7 @@ pub(super) fn record_planned(
     context: &Context,
 ) {
     let steps = plan.steps().filter(|step| !before.is_passed(step.number));
-    let mut actions = steps
-        .flat_map(|step| &step.work)
-        .flat_map(|work| &work.actions);
+    let mut actions = steps.flat_map(|step| &step.work).flat_map(|work| &work.actions);
     let pending = actions.find_map(|planned| match &planned.action {
         Action::SaveSnapshot { dest, purpose, .. } if purpose.is_routine() => {
             RunBackup::parse(Path::new(dest))

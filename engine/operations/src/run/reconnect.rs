@@ -100,10 +100,7 @@ pub fn reconnect(
     }
     let hosts = hosts_of(plan);
     let connections = inventories::connections(&inventory_now, &hosts, &connection)?;
-    let group = request
-        .group
-        .as_deref()
-        .or(recorded.map(|r| r.group.as_str()));
+    let group = request.group.as_deref().or(recorded.map(|r| r.group.as_str()));
     let group = group.unwrap_or(MEMBER_GROUP).to_owned();
     if !plan.members.is_empty() {
         name_on_hosts::adopt(&mut inventory_now, &inventory, &group, &connection, context)?;
@@ -249,11 +246,7 @@ fn check_changes(
     if changed.is_empty() {
         return Ok(());
     }
-    context.ui.notify(Notice::InventoryDrift {
-        run,
-        drift: changed,
-        is_accepted: is_explicit,
-    });
+    context.ui.notify(Notice::InventoryDrift { run, drift: changed, is_accepted: is_explicit });
     if is_explicit {
         return Ok(());
     }

@@ -46,21 +46,13 @@ pub fn run_rehearsal(request: &RunbookRequest, context: &Context) -> Result<Rehe
     let mut inputs = Inputs::read(request, false, context)?;
     check_rehearsable(&inputs.checked, request)?;
     inputs.run = run_id(&format!("rehearse-{}", inputs.checked.name()), context);
-    let cluster = inputs
-        .prepare()?
-        .members()
-        .first()
-        .map(|member| rehearsal_cluster(&member.cluster));
-    clean_up(request, context, |plan| {
-        cluster.as_ref() == Some(&plan.cluster)
-    })?;
+    let cluster =
+        inputs.prepare()?.members().first().map(|member| rehearsal_cluster(&member.cluster));
+    clean_up(request, context, |plan| cluster.as_ref() == Some(&plan.cluster))?;
     let planned = context.block_on(derive_plan(request, &inputs, context))?;
     let end = start_plan(planned, StartOptions::UNATTENDED, context);
     let times = finish(request, &inputs.run, context);
-    Ok(Rehearsal {
-        end: end?,
-        times: times?,
-    })
+    Ok(Rehearsal { end: end?, times: times? })
 }
 
 fn finish(
@@ -157,10 +149,7 @@ impl Observer for RehearsalHosts<'_> {
     }
 
     async fn run_probes(&mut self, prepared: &PreparedRequest<'_>, _: View) -> View {
-        self.view = self
-            .real
-            .run_probes(prepared, std::mem::take(&mut self.view))
-            .await;
+        self.view = self.real.run_probes(prepared, std::mem::take(&mut self.view)).await;
         without_restore_records(&self.view)
     }
 
@@ -171,10 +160,7 @@ impl Observer for RehearsalHosts<'_> {
 
 /// Another run would distort the times. One that starts later isn't blocked by a rehearsal.
 fn check_not_locked(view: &View) -> Result<(), Failure> {
-    let facts = view
-        .hosts
-        .iter()
-        .filter_map(|(h, f)| Some((h, f.as_ref().ok()?)));
+    let facts = view.hosts.iter().filter_map(|(h, f)| Some((h, f.as_ref().ok()?)));
     let locked = facts.filter_map(|(host, f)| Some((host, f.lock.as_ref()?)));
     match locked.into_iter().next() {
         None => Ok(()),
@@ -237,9 +223,7 @@ fn clean_up(
             continue;
         }
         found += 1;
-        context.ui.notify(Notice::CleaningUp {
-            earlier: Some(&run),
-        });
+        context.ui.notify(Notice::CleaningUp { earlier: Some(&run) });
         let code = remove_leftovers(request, &run, &records, context)?;
         if code != exit::OK {
             return Err(Failure::with_message(
@@ -263,10 +247,7 @@ fn remove_leftovers(
     context: &Context,
 ) -> Result<u8, Failure> {
     let hosts = RunHosts {
-        variables: VariableOptions {
-            extra: Vec::new(),
-            ..request.inventory.variables.clone()
-        },
+        variables: VariableOptions { extra: Vec::new(), ..request.inventory.variables.clone() },
         inventory: request.inventory.inventory.clone(),
         group: request.group.clone(),
         connection: request.connection.clone(),

@@ -89,15 +89,10 @@ impl<'a> Repair<'a> {
     }
 
     pub fn examine(&mut self) -> Result<Examination, Failure> {
-        let depth = if self.runs.is_empty() {
-            Depth::ForStart
-        } else {
-            Depth::ForRepair
-        };
+        let depth = if self.runs.is_empty() { Depth::ForStart } else { Depth::ForRepair };
         let examination = examine(&self.cluster, depth, self.context)?;
         self.cluster = examination.request();
-        self.voters_before
-            .get_or_insert(examination.view.quorum().voters);
+        self.voters_before.get_or_insert(examination.view.quorum().voters);
         Ok(examination)
     }
 
@@ -155,14 +150,8 @@ impl<'a> Repair<'a> {
                 && !self.was_member_with_live_host(host, examination)
         };
         Health::new(&examination.view, &examination.findings) == Health::Works
-            && self
-                .runs
-                .last()
-                .is_some_and(|run| run.exit_code == exit::OK)
-            && examination
-                .findings
-                .iter()
-                .all(|found| found.host.as_ref().is_some_and(is_outsider))
+            && self.runs.last().is_some_and(|run| run.exit_code == exit::OK)
+            && examination.findings.iter().all(|found| found.host.as_ref().is_some_and(is_outsider))
     }
 
     /// The repair isn't finished while it could still add a member again that it has removed.
@@ -176,10 +165,8 @@ impl<'a> Repair<'a> {
     /// The advice for a cluster with findings, and its run or why that may not start.
     pub fn advise(&self, examination: &Examination) -> (Advice, Result<NextRun, Failure>) {
         let state = state_of(&examination.findings);
-        let in_vain = self
-            .runs
-            .iter()
-            .filter(|run| run.exit_code != exit::OK || run.state == state);
+        let in_vain =
+            self.runs.iter().filter(|run| run.exit_code != exit::OK || run.state == state);
         let tried: Vec<_> = in_vain.map(|run| run.remedy.clone()).collect();
         let (advice, planned) = plan_remedy(examination, &self.allowed, &tried, self.context);
         let next = match advice.run.as_ref().zip(planned) {
@@ -193,11 +180,7 @@ impl<'a> Repair<'a> {
                 if exit_code(&planned) == exit::OK && self.allowed.covers(&run.overrides) =>
             {
                 let remedy = run.remedy.clone();
-                Ok(NextRun {
-                    planned,
-                    remedy,
-                    state,
-                })
+                Ok(NextRun { planned, remedy, state })
             }
             Some(_) => Err(Failure::with_message(
                 exit::REFUSED,
@@ -222,19 +205,17 @@ impl<'a> Repair<'a> {
     fn without_run(&self, examination: &Examination, state: &State) -> Failure {
         const IN_VAIN: &str = "the last run didn't change what is wrong: manual work is needed";
         let (code, why) = match self.runs.last() {
-            Some(run) if self.has_failed() => (
-                run.exit_code,
-                "the repair ends, because its last run failed",
-            ),
+            Some(run) if self.has_failed() => {
+                (run.exit_code, "the repair ends, because its last run failed")
+            }
             Some(run) if run.exit_code == exit::ROLLED_BACK => (run.exit_code, IN_VAIN),
             Some(run) if run.state == *state && run.exit_code != exit::OK => {
                 (run.exit_code, IN_VAIN)
             }
             Some(run) if run.state == *state => (exit::REFUSED, IN_VAIN),
-            _ if examination.view.has_working_quorum() == Some(true) => (
-                exit::REFUSED,
-                "the cluster serves, but the findings above need manual work",
-            ),
+            _ if examination.view.has_working_quorum() == Some(true) => {
+                (exit::REFUSED, "the cluster serves, but the findings above need manual work")
+            }
             _ => (exit::REFUSED, "no run can start yet: manual work is needed"),
         };
         Failure::with_message(code, why, None)
@@ -259,11 +240,7 @@ impl<'a> Repair<'a> {
             }
             Answer::Run(choice) => {
                 let overrides = [choice.overrides, self.allowed.overrides.clone()].concat();
-                let allowed = Allowed {
-                    overrides,
-                    reason: Some(reason),
-                    ..self.allowed.clone()
-                };
+                let allowed = Allowed { overrides, reason: Some(reason), ..self.allowed.clone() };
                 Ok(Some(NextRun {
                     planned: plan_choice(examination, &choice.remedy, &allowed, self.context)?,
                     remedy: choice.remedy,
@@ -281,11 +258,7 @@ impl<'a> Repair<'a> {
     /// Returns the run's end if the repair ends with it. A run that failed may have shown the real
     /// cause, so the cluster is examined again after a failure.
     pub fn start(&mut self, next: NextRun, is_confirmed: bool) -> Result<Option<RunEnd>, Failure> {
-        let NextRun {
-            mut planned,
-            remedy,
-            state,
-        } = next;
+        let NextRun { mut planned, remedy, state } = next;
         // A run that fails after Ctrl-C must not be followed by the next one.
         if self.runs.is_empty() {
             self.context.watch_interrupt()?;
@@ -293,27 +266,16 @@ impl<'a> Repair<'a> {
         self.context.check_not_interrupted()?;
 
         let removals = planned.plan.steps().flat_map(removals_in);
-        self.allowed
-            .removed
-            .extend(removals.map(|removal| removal.name.to_owned()));
+        self.allowed.removed.extend(removals.map(|removal| removal.name.to_owned()));
         planned.plan.warnings.append(&mut self.answers);
         let (run, runbook) = (planned.plan.run.clone(), planned.plan.runbook.clone());
-        let questions = Questions {
-            before_changes: !is_confirmed,
-            ..Questions::NONE
-        };
+        let questions = Questions { before_changes: !is_confirmed, ..Questions::NONE };
         let end = execute_plan(planned, None, questions, self.context)?;
         let exit_code = end.exit_code();
         // A start is a test, and its failure is the evidence for the next run.
         let is_test = matches!(remedy.job, Job::Start { .. });
         self.allowed.has_failed = exit_code != exit::OK && !is_test;
-        self.runs.push(RepairRun {
-            run,
-            runbook,
-            exit_code,
-            remedy,
-            state,
-        });
+        self.runs.push(RepairRun { run, runbook, exit_code, remedy, state });
         // A run that asks by itself is also rolled back if the operator says no.
         let goes_on = [exit::OK, exit::FAILED].contains(&exit_code)
             || exit_code == exit::ROLLED_BACK && is_confirmed;

@@ -38,12 +38,10 @@ pub(super) fn show(
     context: &Context,
 ) {
     let saved = plan.steps().flat_map(|step| &step.work);
-    let saved = saved
-        .flat_map(|work| &work.actions)
-        .filter_map(|planned| match &planned.action {
-            Action::SaveSnapshot { dest, .. } => saved_backup(Path::new(dest), world.backup_keys()),
-            _ => None,
-        });
+    let saved = saved.flat_map(|work| &work.actions).filter_map(|planned| match &planned.action {
+        Action::SaveSnapshot { dest, .. } => saved_backup(Path::new(dest), world.backup_keys()),
+        _ => None,
+    });
     let mut lines: Vec<_> = saved.collect();
     lines.dedup();
     lines.extend(connection_command(plan));
@@ -66,22 +64,15 @@ fn outdated(plan: &Plan, context: &Context) -> Vec<String> {
             file.display()
         ))
         .collect();
-    let rotates_ca = plan
-        .actions()
-        .any(|planned| matches!(planned.action, Action::RotateCa { .. }));
+    let rotates_ca =
+        plan.actions().any(|planned| matches!(planned.action, Action::RotateCa { .. }));
     if let Some(spec) = plan.members.values().next().filter(|_| rotates_ca) {
         let now = jiff::Timestamp::now().as_second();
         let issued = issued_certificates::find(spec);
-        lines.extend(
-            issued
-                .iter()
-                .filter_map(|certificate| certificate.problem(now)),
-        );
+        lines.extend(issued.iter().filter_map(|certificate| certificate.problem(now)));
     }
     let lines = lines.iter();
-    lines
-        .map(|line| format!("outdated: {}", escape(line)))
-        .collect()
+    lines.map(|line| format!("outdated: {}", escape(line))).collect()
 }
 
 /// A CI job's working directory is deleted with the job, and no host has a copy of this key.
@@ -101,9 +92,7 @@ fn place_of_ca_key(plan: &Plan) -> Option<String> {
 pub(super) fn show_kubernetes_keys(plan: &Plan, context: &Context) {
     for planned in plan.actions() {
         if let Action::RestoreSecrets { dir, files, .. } = &planned.action {
-            let written = files
-                .iter()
-                .filter(|name| Path::new(dir).join(name).exists());
+            let written = files.iter().filter(|name| Path::new(dir).join(name).exists());
             if let Some(advice) = where_keys_belong(&format!("{dir}/{KEYS_DIR}"), written) {
                 context.inform(format!("keys: {}", escape(&advice)));
             }
@@ -200,8 +189,6 @@ pub(super) fn show_closed_ports(
     let closed = after.iter().flat_map(closed_client_ports);
     let closed: Vec<_> = closed.collect();
     if !closed.is_empty() {
-        context
-            .ui
-            .notify(Notice::Task(&escape(&task_to_open(&closed))));
+        context.ui.notify(Notice::Task(&escape(&task_to_open(&closed))));
     }
 }

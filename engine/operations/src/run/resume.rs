@@ -57,19 +57,9 @@ pub fn resume_run(
 
     // A run that is only resumed to retry a cleanup has dealt with its later runs.
     let mut events = run.records.iter().map(|record| &record.event);
-    let was_done = events.any(|event| {
-        matches!(
-            event,
-            Event::RunEnded {
-                end: RunEnd::Done { .. }
-            }
-        )
-    });
-    let origin = if was_done {
-        None
-    } else {
-        Origin::from_resumed(&plan, &run.hosts, context)
-    };
+    let was_done =
+        events.any(|event| matches!(event, Event::RunEnded { end: RunEnd::Done { .. } }));
+    let origin = if was_done { None } else { Origin::from_resumed(&plan, &run.hosts, context) };
     let continues = match &origin {
         Some(origin) => may_start_later_runs(&run, origin)?,
         None => false,
@@ -108,11 +98,9 @@ pub fn resume_run(
     };
 
     let times = match plan.is_rehearsal() {
-        true => rehearsal_times(
-            &runs_dir(context)
-                .read(&plan.run)
-                .map_err(stored_runs::unreadable)?,
-        ),
+        true => {
+            rehearsal_times(&runs_dir(context).read(&plan.run).map_err(stored_runs::unreadable)?)
+        }
         false => None,
     };
     Ok(ResumedRun { end, times, last })
@@ -148,11 +136,7 @@ pub fn preview(
     let stored = context.block_on(StoredRun::open(&request, context))?;
     let (newest, _) = context.block_on(stored.newest_copy(&request, is_rollback, context))?;
     let plan = plan_of(&newest.records)?;
-    let check = if is_rollback {
-        check_rollback
-    } else {
-        check_resume
-    };
+    let check = if is_rollback { check_rollback } else { check_resume };
     check(&plan, &newest.state).map_err(failure)?;
     let consent = if stored.is_takeover() {
         Consent::Always
@@ -191,10 +175,7 @@ fn carry_on(
     } = run;
     let (work, before_each_step) = match continuation {
         Continuation::Resume(options) => (
-            Work::Resume {
-                records: &records,
-                repeat_unknown: options.repeat_unknown,
-            },
+            Work::Resume { records: &records, repeat_unknown: options.repeat_unknown },
             options.asks_before_each_step,
         ),
         Continuation::Rollback | Continuation::Cleanup => (Work::Rollback(&records), false),
@@ -212,10 +193,7 @@ fn carry_on(
         },
         cluster: plan.cluster.clone(),
         forks: given.connection.forks,
-        questions: Questions {
-            before_changes: !request.yes,
-            before_each_step,
-        },
+        questions: Questions { before_changes: !request.yes, before_each_step },
         overrides: request.overrides.clone(),
     };
     let end = supervision.run(work, context)?;
@@ -229,9 +207,7 @@ fn carry_on(
 
 fn check_arguments(plan: &Plan, extra: &[String], hosts: &Reconnection) -> Result<(), Failure> {
     // The file that the run was started with may have other parameters, too.
-    let mut named = extra
-        .iter()
-        .filter_map(|text| inline_pairs(text).into_iter().next());
+    let mut named = extra.iter().filter_map(|text| inline_pairs(text).into_iter().next());
     if let Some((name, _)) =
         named.find(|(name, _)| hosts.arguments.contains_key(name) && !is_secret(name, plan))
     {

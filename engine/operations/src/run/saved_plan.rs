@@ -84,12 +84,7 @@ impl SavedRun {
         let is_moved = moved.is_some();
         file.saved = moved.unwrap_or(file.saved);
         let request = with_saved_inputs(given.clone(), &file.saved.asked, is_moved);
-        let run = Self {
-            request,
-            file,
-            origin,
-            is_moved,
-        };
+        let run = Self { request, file, origin, is_moved };
         let fixed = [
             (given.inventory.limit.is_some(), "hosts: omit --limit"),
             (given.group.is_some(), "members: omit --group"),
@@ -138,18 +133,9 @@ impl SavedRun {
             return Ok(end);
         }
         let (digest, forks) = (&self.file.digest, self.request.connection.forks);
-        context.block_on(check_not_started(
-            &planned.plan,
-            &planned.access.cluster.world,
-            forks,
-        ))?;
+        context.block_on(check_not_started(&planned.plan, &planned.access.cluster.world, forks))?;
         let is_confirmed = !options.questions.before_changes;
-        borrow_expected(
-            &self.for_runbook().cluster(),
-            &inputs.files,
-            is_confirmed,
-            context,
-        )?;
+        borrow_expected(&self.for_runbook().cluster(), &inputs.files, is_confirmed, context)?;
         // A rollout stores nothing on this machine: only the hosts say what has run.
         if self.origin == PlanOrigin::File {
             mark_used(&runs_dir(context), digest, &planned.plan, context)?;
@@ -172,21 +158,16 @@ impl SavedRun {
     }
 
     fn for_runbook(&self) -> RunbookRequest {
-        RunbookRequest {
-            runbook: self.file.saved.asked.runbook.clone(),
-            ..self.request.clone()
-        }
+        RunbookRequest { runbook: self.file.saved.asked.runbook.clone(), ..self.request.clone() }
     }
 
     /// The command that makes the plan again.
     fn again(&self, context: &Context) -> String {
         match self.origin {
             PlanOrigin::File => plan_again(&self.file.saved.asked, &self.request.runbook, context),
-            PlanOrigin::Fleet | PlanOrigin::UnsavedFleet => PLAN
-                .on(" --fleet PATTERN")
-                .operand("RUNBOOK")
-                .option("-o", "FILE")
-                .to_string(),
+            PlanOrigin::Fleet | PlanOrigin::UnsavedFleet => {
+                PLAN.on(" --fleet PATTERN").operand("RUNBOOK").option("-o", "FILE").to_string()
+            }
         }
     }
 
@@ -221,17 +202,8 @@ impl SavedRun {
                 format!("pass it again: -e {name}=SECRET, or -e @FILE"),
             ));
         }
-        let RunbookRequest {
-            connection,
-            inventory,
-            ..
-        } = &self.request;
-        check_given_again(
-            &asked.login,
-            connection,
-            &inventory.variables,
-            &inputs.extra,
-        )
+        let RunbookRequest { connection, inventory, .. } = &self.request;
+        check_given_again(&asked.login, connection, &inventory.variables, &inputs.extra)
     }
 }
 

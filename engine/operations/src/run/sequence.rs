@@ -161,10 +161,7 @@ impl Sequence {
                 && !context.ui.can_confirm()
                 && let Some(later) = later_runs.find(|later| later.asks && later.when.is_none())
             {
-                return Err(no_terminal(&format!(
-                    "`{}`, which follows this run,",
-                    later.runbook
-                )));
+                return Err(no_terminal(&format!("`{}`, which follows this run,", later.runbook)));
             }
             // The run may still finish after Ctrl-C, and the next one must not start then.
             context.watch_interrupt()?;

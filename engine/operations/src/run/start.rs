@@ -33,10 +33,7 @@ pub struct StartOptions<'a> {
 }
 
 impl StartOptions<'_> {
-    pub const UNATTENDED: Self = Self {
-        questions: Questions::NONE,
-        first_step: None,
-    };
+    pub const UNATTENDED: Self = Self { questions: Questions::NONE, first_step: None };
 }
 
 /// Plans a runbook, and runs it unless `check` refuses the plan.
@@ -112,10 +109,7 @@ pub(super) fn admit(
     let code = exit_code(planned);
     if code != exit::OK {
         context.ui.notify(Notice::Refused(plan));
-        return Err(Failure {
-            obstacles: planned.obstacles(),
-            ..refusal_failure(planned, code)
-        });
+        return Err(Failure { obstacles: planned.obstacles(), ..refusal_failure(planned, code) });
     }
     if let Some(reason) = &plan.converged {
         context.ui.notify(Notice::NothingToDo(reason));
@@ -124,11 +118,7 @@ pub(super) fn admit(
     start_at::check(plan, options.first_step, context)?;
 
     let question = question_before_start(plan, options.questions, context);
-    context.ui.notify(Notice::Starting {
-        plan,
-        view,
-        is_asked: question.is_some(),
-    });
+    context.ui.notify(Notice::Starting { plan, view, is_asked: question.is_some() });
     if plan.has_prompt_from(0) && options.questions.before_changes && !context.ui.can_confirm() {
         return Err(no_terminal("this run"));
     }
@@ -145,22 +135,13 @@ pub(super) fn execute_plan(
     questions: Questions,
     context: &Context,
 ) -> Result<RunEnd, Failure> {
-    let PlannedRun {
-        plan,
-        view,
-        access,
-        request,
-        initiator,
-        ..
-    } = planned;
+    let PlannedRun { plan, view, access, request, initiator, .. } = planned;
     try_bucket(&plan, access.cluster.world.backup_keys())?;
     let variables = &request.inventory.variables;
     let connections = Box::new(connection_record(&request, &access, context));
     let supervision = Supervision {
         world: access.cluster.world.clone(),
-        journal: runs_dir(context)
-            .create(&plan.run)
-            .map_err(|error| Failure::journal(&error))?,
+        journal: runs_dir(context).create(&plan.run).map_err(|error| Failure::journal(&error))?,
         start: RunStart {
             earlier: &[],
             // The journal records the rest of how to reach the same hosts.
@@ -179,12 +160,7 @@ pub(super) fn execute_plan(
         overrides: BTreeMap::new(),
     };
     ca_key::remember_permission(&plan, context);
-    let work = Work::Start {
-        plan: Box::new(plan.clone()),
-        digest,
-        connections,
-        initiator,
-    };
+    let work = Work::Start { plan: Box::new(plan.clone()), digest, connections, initiator };
     let end = supervision.run(work, context)?;
     results::show_kubernetes_keys(&plan, context);
     results::warn_of_held_backups(&plan, &end, &access.cluster.world, context);

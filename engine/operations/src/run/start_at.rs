@@ -43,10 +43,8 @@ fn find<'p>(plan: &'p Plan, name: &str) -> Option<&'p PlanStep> {
 fn unknown_step(plan: &Plan, name: &str) -> Failure {
     let near = suggest::nearest(name, plan.steps().map(|step| step.title.as_str()));
     let near = near.map_or_else(String::new, |title| suggest::question(&escape(title)) + " ");
-    let titles: Vec<_> = plan
-        .steps()
-        .map(|step| format!("{} {}", step.number, escape(&step.title)))
-        .collect();
+    let titles: Vec<_> =
+        plan.steps().map(|step| format!("{} {}", step.number, escape(&step.title))).collect();
     let (name, runbook) = (escape(name), escape(&plan.runbook));
     Failure::input(
         format!("`{runbook}` has no step `{name}`"),

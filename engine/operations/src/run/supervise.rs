@@ -82,10 +82,7 @@ pub struct Questions {
 }
 
 impl Questions {
-    pub const NONE: Self = Self {
-        before_changes: false,
-        before_each_step: false,
-    };
+    pub const NONE: Self = Self { before_changes: false, before_each_step: false };
 }
 
 impl Supervision<'_> {
@@ -111,10 +108,7 @@ impl Supervision<'_> {
             Arc::clone(&context.cluster.has_locked),
         ));
 
-        let prompter = Prompter {
-            ui: Arc::clone(&ui),
-            backlog,
-        };
+        let prompter = Prompter { ui: Arc::clone(&ui), backlog };
         let may_ask = self.questions.before_changes && context.ui.can_confirm();
         let mut options = RunOptions {
             operator: context.environment.operator.clone(),
@@ -139,21 +133,13 @@ impl Supervision<'_> {
         let world = Arc::new(self.world.with_default_timeouts(work.default_timeouts()));
         let journal = Box::new(self.journal);
         let finished = match work {
-            Work::Start {
-                plan,
-                digest,
-                connections,
-                initiator,
-            } => {
+            Work::Start { plan, digest, connections, initiator } => {
                 options.initiator = initiator;
                 (options.plan_digest, options.connections) = (digest, Some(connections));
                 let world = Arc::new(world.with_maintenance_pods(&plan));
                 runbook_run::execute(world, journal, *plan, options).await
             }
-            Work::Resume {
-                records,
-                repeat_unknown,
-            } => {
+            Work::Resume { records, repeat_unknown } => {
                 options.repeat_unknown = repeat_unknown;
                 runbook_run::resume(world, journal, records, options).await
             }

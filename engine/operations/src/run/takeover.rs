@@ -47,13 +47,7 @@ impl StoredRun {
         let runs = runs_dir(context);
         let (id, is_stored) = resolve_run(&request.run, &request.hosts, &runs, context).await?;
         if !is_stored {
-            return Ok(Self {
-                id,
-                journal: None,
-                copy: None,
-                is_adopted: true,
-                is_own: false,
-            });
+            return Ok(Self { id, journal: None, copy: None, is_adopted: true, is_own: false });
         }
         let (journal, records) = runs.open(&id).map_err(|e| Failure::journal(&e))?;
         let adopted_turn = runs.adopted_turn(&id);
@@ -84,9 +78,7 @@ impl StoredRun {
         Takeover {
             local: self.copy.as_ref(),
             is_own: self.is_own,
-            skips_dead_hosts: request
-                .overrides
-                .contains_key(runbook_model::host::ATTESTED_DEAD),
+            skips_dead_hosts: request.overrides.contains_key(runbook_model::host::ATTESTED_DEAD),
             skips_waiting: request.overrides.contains_key("take-over"),
         }
     }
@@ -115,20 +107,12 @@ impl StoredRun {
     ) -> Result<(JournalCopy, Reconnection), Failure> {
         let first = self.first_copy(request, context).await?;
         let plan = plan_of(&first.records)?;
-        let hosts = reconnect(
-            &plan,
-            &first.state,
-            &request.hosts,
-            self.is_adopted,
-            context,
-        )?;
+        let hosts = reconnect(&plan, &first.state, &request.hosts, self.is_adopted, context)?;
         let takeover = self.takeover(request);
         let newest = takeover.newest_journal(&hosts.world, &plan, |lock, seconds| {
             announce_wait(lock, seconds, context)
         });
-        let newest = newest
-            .await
-            .map_err(|e| takeover_failure(&e, &plan.run, request))?;
+        let newest = newest.await.map_err(|e| takeover_failure(&e, &plan.run, request))?;
         if newest.state.plan != first.state.plan {
             let message = "the hosts have different plans for this run";
             return Err(Failure::input(message, "nothing was changed".to_owned()));
@@ -190,14 +174,7 @@ pub async fn open_run(
     };
     if !is_refused {
         let is_undone = is_rollback || state.rollback.is_some();
-        let files = RunFiles {
-            state,
-            hosts: &hosts,
-            request,
-            is_adopted,
-            is_undone,
-            context,
-        };
+        let files = RunFiles { state, hosts: &hosts, request, is_adopted, is_undone, context };
         fetched = files.find_all(&mut plan).await?;
         if is_adopted {
             check_credentials(&hosts, files.issues_certificates(&plan)).await?;
@@ -212,14 +189,7 @@ pub async fn open_run(
     {
         **stored = plan;
     }
-    Ok(OpenRun {
-        is_adopted,
-        is_takeover,
-        journal,
-        records,
-        hosts,
-        fetched,
-    })
+    Ok(OpenRun { is_adopted, is_takeover, journal, records, hosts, fetched })
 }
 
 fn overtaken_help(
@@ -240,10 +210,7 @@ fn overtaken_help(
     };
     let instead = match hosts.members.is_empty() {
         true => "Start a new run, which plans for the hosts as they are now".to_owned(),
-        false => format!(
-            "`{status}` shows what the cluster needs now",
-            status = STATUS.on(&flags)
-        ),
+        false => format!("`{status}` shows what the cluster needs now", status = STATUS.on(&flags)),
     };
     let add = "add `--override overtaken --reason TEXT`";
     let anyway = match is_rollback {
@@ -311,11 +278,7 @@ fn ask_to_take_over(
     request: &RunRequest,
     context: &Context,
 ) -> Result<(), Failure> {
-    context.ui.notify(Notice::Takeover {
-        plan,
-        state,
-        is_undone,
-    });
+    context.ui.notify(Notice::Takeover { plan, state, is_undone });
     if request.yes {
         return Ok(());
     }

@@ -96,11 +96,7 @@ async fn break_locks(hosts: &InventoryHosts, summary: &RunSummary, plan: Option<
         let paths = plan.map(|plan| temporary_paths(plan, &host));
         let summary = summary.clone();
         tasks.spawn(async move {
-            let target = LockTarget {
-                host: &host,
-                cluster: &cluster,
-                run: &summary.run,
-            };
+            let target = LockTarget { host: &host, cluster: &cluster, run: &summary.run };
             let paths = paths.unwrap_or_default();
             let answer = world.break_lock(target, &summary, &paths).await;
             (host, answer)
@@ -179,18 +175,11 @@ fn result(
             "run the same command again once they are reachable".to_owned(),
         ));
     }
-    let found = || {
-        answers
-            .iter()
-            .filter_map(|(h, a)| Some((h, a.as_ref().ok()?)))
-    };
+    let found = || answers.iter().filter_map(|(h, a)| Some((h, a.as_ref().ok()?)));
     if let Some((host, other)) = found().find_map(|(host, f)| Some((host, f.other.as_ref()?))) {
         return Err(Failure::with_message(
             exit::LOCKED,
-            escape(&format!(
-                "`{host}` is still locked by {}",
-                describe_holder(other)
-            )),
+            escape(&format!("`{host}` is still locked by {}", describe_holder(other))),
             format!(
                 "`{status}` shows how far that run is, and what to do if it has died",
                 status = STATUS.on(&flags)

@@ -111,13 +111,8 @@ impl Wait {
     fn apply(&mut self, event: &Event) -> bool {
         match event {
             Event::RunStarted { plan, .. } => self.begin(plan),
-            Event::WorkIntended {
-                step, host, undo, ..
-            } => {
-                let order = Order {
-                    step: *step,
-                    action: (!undo).then_some(0),
-                };
+            Event::WorkIntended { step, host, undo, .. } => {
+                let order = Order { step: *step, action: (!undo).then_some(0) };
                 self.orders.insert(host.clone(), order);
             }
             Event::ActionStarted { host, action, .. } => {
@@ -126,15 +121,8 @@ impl Wait {
                     *index = *action;
                 }
             }
-            Event::WorkEnded {
-                step, host, undo, ..
-            } => self.end_work(*step, host, *undo),
-            Event::GuardChecked {
-                step,
-                verdict,
-                overridden,
-                ..
-            } => {
+            Event::WorkEnded { step, host, undo, .. } => self.end_work(*step, host, *undo),
+            Event::GuardChecked { step, verdict, overridden, .. } => {
                 if !verdict.holds() && overridden.is_none() {
                     return !std::mem::replace(&mut self.is_checking, true);
                 }
@@ -235,8 +223,7 @@ impl WaitWatch {
             // A diagnosis that panics has printed that, and must not end the run.
             let mut findings = joined.and_then(Result::ok).unwrap_or_default();
             findings.retain(|found| {
-                self.shown
-                    .insert((found.host.clone(), found.cause, found.task.clone()))
+                self.shown.insert((found.host.clone(), found.cause, found.task.clone()))
             });
             if !findings.is_empty() {
                 return findings;
@@ -250,8 +237,7 @@ impl WaitWatch {
             return;
         }
         let view = self.observe();
-        self.running
-            .spawn(async move { obstacles(&view.await, &awaited) });
+        self.running.spawn(async move { obstacles(&view.await, &awaited) });
     }
 
     /// For a run that has failed: why resuming it can't work, if the members show that.
@@ -285,14 +271,9 @@ mod tests {
     /// Step 1 stops `a`. Step 2 uploads a file to it, and starts it. `c` was given up.
     fn wait() -> Wait {
         let [a, b, c] = ["a", "b", "c"].map(HostName::new);
-        let stop = Work {
-            actions: vec![Awaits::OwnMember],
-            leaves_running: Some(false),
-        };
-        let start = Work {
-            actions: vec![Awaits::Nobody, Awaits::OwnMember],
-            leaves_running: Some(true),
-        };
+        let stop = Work { actions: vec![Awaits::OwnMember], leaves_running: Some(false) };
+        let start =
+            Work { actions: vec![Awaits::Nobody, Awaits::OwnMember], leaves_running: Some(true) };
         Wait {
             running: [a.clone(), b.clone()].into(),
             work: [((1, a.clone()), stop), ((2, a.clone()), start)].into(),
@@ -304,12 +285,7 @@ mod tests {
     #[test]
     fn a_run_only_waits_for_the_members_that_should_run() {
         let host = || HostName::new("a");
-        let sent = |step| Event::WorkIntended {
-            step,
-            host: host(),
-            attempt: 1,
-            undo: false,
-        };
+        let sent = |step| Event::WorkIntended { step, host: host(), attempt: 1, undo: false };
         let ended = |step| Event::WorkEnded {
             step,
             host: host(),
@@ -318,15 +294,8 @@ mod tests {
             outcomes: Vec::new(),
             took_ms: 0,
         };
-        let starts_member = Event::ActionStarted {
-            step: 2,
-            host: host(),
-            action: 1,
-        };
-        let step_ended = Event::StepEnded {
-            step: 2,
-            end: StepEnd::Changed,
-        };
+        let starts_member = Event::ActionStarted { step: 2, host: host(), action: 1 };
+        let step_ended = Event::StepEnded { step: 2, end: StepEnd::Changed };
         let mut wait = wait();
         for (event, expected) in [
             (sent(1), "a"),

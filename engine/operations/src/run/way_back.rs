@@ -14,9 +14,7 @@ use crate::inputs::request::RunRequest;
 /// None for any other run. A refused rollback has its own message, so this reports no error.
 pub fn instead_of_rollback(request: &RunRequest, context: &Context) -> Option<NextSteps> {
     let context = &context.without_output();
-    let records = read_run(&request.run, &request.hosts, context)
-        .ok()?
-        .records;
+    let records = read_run(&request.run, &request.hosts, context).ok()?.records;
     let state = RunState::fold(&records);
     let plan = state.plan.as_deref()?;
     plan.point_of_no_return(state.points_of_no_return)?;
@@ -35,8 +33,5 @@ pub fn instead_of_rollback(request: &RunRequest, context: &Context) -> Option<Ne
     if !matches!(state.ended, Some(RunEnd::Done { .. })) {
         way.shell = Some(UNLOCK.on(flags).operand(&plan.run).to_string());
     }
-    Some(NextSteps {
-        choices: vec![way],
-        ..NextSteps::default()
-    })
+    Some(NextSteps { choices: vec![way], ..NextSteps::default() })
 }

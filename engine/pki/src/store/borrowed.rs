@@ -22,18 +22,12 @@ impl BorrowedKey {
     /// If the key can't sign for any of the certificates in `ca`.
     pub fn new(ca: &str, key: SecretString) -> Result<Self, CertificateFault> {
         CertificateAuthority::load(ca, key.expose_secret())?;
-        Ok(Self {
-            ca: ca.to_owned(),
-            key: Some(key),
-        })
+        Ok(Self { ca: ca.to_owned(), key: Some(key) })
     }
 
     /// For a plan: it shows what the key would sign, and signs nothing.
     pub fn unread(ca: &str) -> Self {
-        Self {
-            ca: ca.to_owned(),
-            key: None,
-        }
+        Self { ca: ca.to_owned(), key: None }
     }
 
     /// The CA file of an [unread](Self::unread) key. The run copies it to a directory that has none.

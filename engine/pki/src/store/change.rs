@@ -78,12 +78,7 @@ impl fmt::Display for CertificateChange {
                 write!(f, "reissue `{}`: the current one {why}", self.certificate)
             }
             CertificateAction::Renew { not_after } => {
-                write!(
-                    f,
-                    "renew `{}`, which expires on {}",
-                    self.certificate,
-                    Rfc3339(*not_after)
-                )
+                write!(f, "renew `{}`, which expires on {}", self.certificate, Rfc3339(*not_after))
             }
             CertificateAction::Keep { own: true, .. } => {
                 write!(f, "keep `{}`, which is your own", self.certificate)

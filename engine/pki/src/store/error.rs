@@ -10,10 +10,7 @@ use crate::fault::{CertificateFault, Rfc3339};
 pub enum PkiError {
     /// A file of the user's own isn't valid.
     #[error("`{}` {fault}", path.display())]
-    Invalid {
-        path: PathBuf,
-        fault: CertificateFault,
-    },
+    Invalid { path: PathBuf, fault: CertificateFault },
     /// A certificate without its key.
     #[error("`{}` has no private key next to it", path.display())]
     NoKey { path: PathBuf },
@@ -60,11 +57,7 @@ pub enum PkiError {
     #[error("the new CA needs `{}`, which doesn't exist", path.display())]
     IncompleteCa { path: PathBuf },
     #[error("the CA `{}` can't issue what etcd needs: a trial certificate for `{name}` {fault}", path.display())]
-    FailedTrial {
-        path: PathBuf,
-        name: String,
-        fault: CertificateFault,
-    },
+    FailedTrial { path: PathBuf, name: String, fault: CertificateFault },
     #[error("`{}` has a negative serial number, which etcd rejects if it is built with Go 1.23 or later", path.display())]
     NegativeSerial { path: PathBuf },
     /// There is no new CA to switch to.
@@ -94,10 +87,7 @@ pub enum PkiError {
 
 impl PkiError {
     pub(crate) fn invalid(path: &Path, fault: CertificateFault) -> Self {
-        PkiError::Invalid {
-            path: path.to_owned(),
-            fault,
-        }
+        PkiError::Invalid { path: path.to_owned(), fault }
     }
 
     /// What to do about it.

@@ -16,11 +16,7 @@ const LIMIT: u64 = 1 << 20;
 
 /// Reads a file; `None` if it doesn't exist.
 pub(super) fn read(path: &Path) -> Result<Option<String>, PkiError> {
-    let failed = |source| PkiError::File {
-        doing: "read",
-        path: path.to_owned(),
-        source,
-    };
+    let failed = |source| PkiError::File { doing: "read", path: path.to_owned(), source };
     let file = match File::open(path) {
         Ok(file) => file,
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
@@ -29,10 +25,9 @@ pub(super) fn read(path: &Path) -> Result<Option<String>, PkiError> {
     let mut text = String::new();
     match file.take(LIMIT).read_to_string(&mut text) {
         Ok(_) => Ok(Some(text)),
-        Err(error) if error.kind() == ErrorKind::InvalidData => Err(failed(std::io::Error::new(
-            ErrorKind::InvalidData,
-            "it is binary or UTF-16",
-        ))),
+        Err(error) if error.kind() == ErrorKind::InvalidData => {
+            Err(failed(std::io::Error::new(ErrorKind::InvalidData, "it is binary or UTF-16")))
+        }
         Err(error) => Err(failed(error)),
     }
 }
@@ -50,9 +45,7 @@ pub(super) fn write_pair(
     key: Option<&SecretString>,
     cert: &str,
 ) -> Result<(), PkiError> {
-    let key = key
-        .map(|pem| stage(&pair.key, pem.expose_secret(), 0o600))
-        .transpose()?;
+    let key = key.map(|pem| stage(&pair.key, pem.expose_secret(), 0o600)).transpose()?;
     let cert = stage(&pair.cert, cert, 0o644)?;
     if let Some(key) = key {
         replace(&pair.key, key)?;
@@ -76,11 +69,7 @@ fn replace(path: &Path, staged: StagedFile) -> Result<(), PkiError> {
 }
 
 fn write_failed(path: &Path, source: std::io::Error) -> PkiError {
-    PkiError::File {
-        doing: "write",
-        path: path.to_owned(),
-        source,
-    }
+    PkiError::File { doing: "write", path: path.to_owned(), source }
 }
 
 fn private_dir() -> DirBuilder {
@@ -100,22 +89,16 @@ pub fn hide_from_git(dir: &Path) -> Result<(), PkiError> {
 /// Removes a file whose content has already been copied elsewhere.
 pub(super) fn remove(path: &Path) -> Result<(), PkiError> {
     match std::fs::remove_file(path) {
-        Err(source) if source.kind() != ErrorKind::NotFound => Err(PkiError::File {
-            doing: "remove",
-            path: path.to_owned(),
-            source,
-        }),
+        Err(source) if source.kind() != ErrorKind::NotFound => {
+            Err(PkiError::File { doing: "remove", path: path.to_owned(), source })
+        }
         _ => Ok(()),
     }
 }
 
 /// Moves a file. The target directory is created with mode 0700.
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), PkiError> {
-    let failed = |source| PkiError::File {
-        doing: "move",
-        path: from.to_owned(),
-        source,
-    };
+    let failed = |source| PkiError::File { doing: "move", path: from.to_owned(), source };
     let dir = to.parent().unwrap_or(Path::new("."));
     private_dir().create(dir).map_err(failed)?;
     std::fs::rename(from, to).map_err(failed)
@@ -131,10 +114,7 @@ mod tests {
     #[test]
     fn replaces_both_files_of_a_pair_or_none() {
         let dir = tempfile::tempdir().unwrap();
-        let pair = |cert: &str| Pair {
-            key: dir.path().join("key"),
-            cert: dir.path().join(cert),
-        };
+        let pair = |cert: &str| Pair { key: dir.path().join("key"), cert: dir.path().join(cert) };
         let key = SecretString::from("new");
         write(&pair("cert").key, "old", 0o600).unwrap();
         // The certificate can't be written, because there is a file in place of its directory.

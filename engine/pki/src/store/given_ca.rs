@@ -28,26 +28,17 @@ impl GivenCa {
         let layout = Layout::new(dir);
         let incomplete = |path| PkiError::IncompleteCa { path };
         let pem = files::read(&layout.ca().cert)?.ok_or_else(|| incomplete(layout.ca().cert))?;
-        let spec = PkiSpec {
-            dir,
-            backup_dir: None,
-            borrowed_key: None,
-            ..*spec
-        };
+        let spec = PkiSpec { dir, backup_dir: None, borrowed_key: None, ..*spec };
         let tried = Survey::take(&spec, now).and_then(|survey| {
             check_bundle(&layout.ca().cert, &pem)?;
             survey.try_issuing(&spec, now)
         });
         match tried {
-            Ok(()) => Ok(Self {
-                layout,
-                blocks: pem_blocks(&pem),
-            }),
+            Ok(()) => Ok(Self { layout, blocks: pem_blocks(&pem) }),
             Err(PkiError::NoCaKey { path }) => Err(incomplete(path)),
-            Err(PkiError::CaExpired { path, not_after }) => Err(PkiError::invalid(
-                &path,
-                CertificateFault::Expired { not_after },
-            )),
+            Err(PkiError::CaExpired { path, not_after }) => {
+                Err(PkiError::invalid(&path, CertificateFault::Expired { not_after }))
+            }
             Err(error) => Err(error),
         }
     }
@@ -75,18 +66,12 @@ impl GivenCa {
         let own = Layout::new(spec.dir);
         let (path, former_path) = (own.ca().cert, own.former_ca());
         let trusted = pem_blocks(&files::read(&path)?.unwrap_or_default());
-        let (others, new) = (
-            without(&trusted, &self.blocks),
-            without(&self.blocks, &trusted),
-        );
+        let (others, new) = (without(&trusted, &self.blocks), without(&self.blocks, &trusted));
         let former = files::read(&former_path)?;
         let mut writes = Vec::new();
         match to {
             Rotation::Add => {
-                writes.push((
-                    former_path,
-                    former.or_else(|| Some(to_drop(spec, others).concat())),
-                ));
+                writes.push((former_path, former.or_else(|| Some(to_drop(spec, others).concat()))));
                 writes.push((path, Some([trusted, new].concat().concat())));
             }
             Rotation::Switch | Rotation::Drop if !new.is_empty() => {
@@ -118,15 +103,9 @@ impl GivenCa {
 fn check_bundle(path: &Path, pem: &str) -> Result<(), PkiError> {
     let invalid = |fault| PkiError::invalid(path, fault);
     for der in certificates(pem).map_err(invalid)? {
-        let serial = parse(&der)
-            .map_err(invalid)?
-            .tbs_certificate
-            .raw_serial()
-            .to_vec();
+        let serial = parse(&der).map_err(invalid)?.tbs_certificate.raw_serial().to_vec();
         if serial.first().is_some_and(|byte| byte & 0x80 != 0) {
-            return Err(PkiError::NegativeSerial {
-                path: path.to_owned(),
-            });
+            return Err(PkiError::NegativeSerial { path: path.to_owned() });
         }
     }
     Ok(())
@@ -143,11 +122,8 @@ fn to_drop(spec: &PkiSpec<'_>, mut trusted: Vec<String>) -> Vec<String> {
 
 /// Two files may wrap the same certificate's lines differently.
 fn without(all: &[String], others: &[String]) -> Vec<String> {
-    let is_kept = |pem: &&String| {
-        others
-            .iter()
-            .all(|other| certificates(other) != certificates(pem))
-    };
+    let is_kept =
+        |pem: &&String| others.iter().all(|other| certificates(other) != certificates(pem));
     all.iter().filter(is_kept).cloned().collect()
 }
 

@@ -70,9 +70,7 @@ pub fn issuer(spec: &PkiSpec<'_>) -> Option<String> {
 /// The names and addresses that each certificate gets if it is issued for `spec`.
 pub fn issued_names(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Vec<String>)>, PkiError> {
     let leaves = survey::leaves(spec)?.into_iter();
-    Ok(leaves
-        .map(|(id, leaf)| (id, [leaf.sans, leaf.extra_sans].concat()))
-        .collect())
+    Ok(leaves.map(|(id, leaf)| (id, [leaf.sans, leaf.extra_sans].concat())).collect())
 }
 
 /// The certificates that the CA issues for `spec`.
@@ -100,9 +98,9 @@ pub fn ensure(spec: &PkiSpec<'_>, now: i64) -> Result<Vec<CertificateChange>, Pk
                 ca = Some(created);
             }
             Some(leaf) => {
-                let ca = ca.as_ref().ok_or_else(|| PkiError::NoCaKey {
-                    path: finding.pair.cert.clone(),
-                })?;
+                let ca = ca
+                    .as_ref()
+                    .ok_or_else(|| PkiError::NoCaKey { path: finding.pair.cert.clone() })?;
                 backup::back_up_pair(spec, &finding.pair)?;
                 issue(ca, &finding.pair, leaf, &key, spec.days, now)?;
             }
@@ -121,10 +119,8 @@ pub fn request(spec: &PkiSpec<'_>, now: i64) -> Result<Vec<PathBuf>, PkiError> {
     for (certificate, leaf) in survey::leaves(spec)? {
         let pair = certificate.pair(&layout);
         let stored = files::read(&pair.cert)?.and_then(|pem| file_not_after(&pem));
-        let is_due = |not_after| {
-            spec.renew_s
-                .is_some_and(|s| not_after < now.saturating_add_unsigned(s))
-        };
+        let is_due =
+            |not_after| spec.renew_s.is_some_and(|s| not_after < now.saturating_add_unsigned(s));
         if !stored.is_none_or(is_due) {
             continue;
         }

@@ -125,9 +125,7 @@ impl CaFiles {
     fn read(spec: &PkiSpec<'_>) -> Result<Self, PkiError> {
         let layout = Layout::new(spec.dir);
         let ca = layout.ca();
-        let absent = || PkiError::NothingToReplace {
-            path: ca.cert.clone(),
-        };
+        let absent = || PkiError::NothingToReplace { path: ca.cert.clone() };
         let cert = files::read(&ca.cert)?.ok_or_else(absent)?;
         let blocks = pem_blocks(&cert);
         let invalid = |fault| PkiError::invalid(&ca.cert, fault);
@@ -142,14 +140,7 @@ impl CaFiles {
         let issuer = key.map(|key| find_issuer(&blocks, &key));
         let issuer = issuer.transpose().map_err(invalid)?;
         let next_key = files::read(&layout.next_key())?.map(SecretString::from);
-        Ok(Self {
-            layout,
-            blocks,
-            infos,
-            issuer,
-            former,
-            next_key,
-        })
+        Ok(Self { layout, blocks, infos, issuer, former, next_key })
     }
 
     fn current(&self) -> &CertificateInfo {
@@ -194,10 +185,9 @@ impl CaFiles {
                 }
                 Ok(Some(CaChange::Add))
             }
-            (Rotation::Switch, Some(key), Some(successor)) => Ok(Some(CaChange::Switch {
-                key: key.clone(),
-                bundle: self.with_first(successor),
-            })),
+            (Rotation::Switch, Some(key), Some(successor)) => {
+                Ok(Some(CaChange::Switch { key: key.clone(), bundle: self.with_first(successor) }))
+            }
             (Rotation::Switch, None, _) if self.has_former_ca() => Ok(None),
             (Rotation::Switch, ..) => Err(PkiError::NoNewCa { path: path() }),
             (Rotation::Drop, Some(_), _) => Err(PkiError::NotSwitched { path: path() }),
@@ -216,16 +206,12 @@ impl CaFiles {
     fn with_first(&self, first: usize) -> String {
         let others = self.blocks.iter().enumerate().filter(|(i, _)| *i != first);
         let others = others.map(|(_, block)| block.as_str());
-        std::iter::once(self.blocks[first].as_str())
-            .chain(others)
-            .collect()
+        std::iter::once(self.blocks[first].as_str()).chain(others).collect()
     }
 
     /// The issuer, and the certificates that the user added.
     fn without_former_ca(&self) -> String {
         let all = self.blocks.iter().enumerate();
-        all.filter(|(at, _)| !self.is_former(*at))
-            .map(|(_, block)| block.as_str())
-            .collect()
+        all.filter(|(at, _)| !self.is_former(*at)).map(|(_, block)| block.as_str()).collect()
     }
 }

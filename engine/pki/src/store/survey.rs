@@ -61,10 +61,7 @@ impl Survey {
             let pair = certificate.pair(&layout);
             let action = checker.action(&pair, &leaf)?;
             findings.push(Finding {
-                change: CertificateChange {
-                    certificate,
-                    action,
-                },
+                change: CertificateChange { certificate, action },
                 pair,
                 leaf: Some(leaf),
             });
@@ -136,10 +133,9 @@ fn check_ca(spec: &PkiSpec<'_>, now: i64) -> Result<(Finding, CaState), PkiError
                 return Err(invalid(CertificateFault::NotACa));
             }
             trust.check_validity(now).map_err(|fault| match fault {
-                CertificateFault::Expired { not_after } => PkiError::CaExpired {
-                    path: pair.cert.clone(),
-                    not_after,
-                },
+                CertificateFault::Expired { not_after } => {
+                    PkiError::CaExpired { path: pair.cert.clone(), not_after }
+                }
                 other => invalid(other),
             })?;
             let info = inspect(&cert).map_err(invalid)?;
@@ -156,10 +152,7 @@ fn check_ca(spec: &PkiSpec<'_>, now: i64) -> Result<(Finding, CaState), PkiError
         }
     };
     let finding = Finding {
-        change: CertificateChange {
-            certificate: CertificateId::Ca,
-            action,
-        },
+        change: CertificateChange { certificate: CertificateId::Ca, action },
         pair,
         leaf: None,
     };
@@ -213,18 +206,10 @@ pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, P
             all.push((id, client(), Some(names.clone())));
         }
         if member.server {
-            all.push((
-                CertificateId::Server(name.clone()),
-                server,
-                member.server_names.clone(),
-            ));
+            all.push((CertificateId::Server(name.clone()), server, member.server_names.clone()));
         }
         if member.peer {
-            all.push((
-                CertificateId::Peer(name.clone()),
-                peer,
-                member.peer_names.clone(),
-            ));
+            all.push((CertificateId::Peer(name.clone()), peer, member.peer_names.clone()));
         }
     }
     let layout = Layout::new(spec.dir);
@@ -233,9 +218,7 @@ pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, P
         let stored = files::read(&certificate.pair(&layout).cert)?;
         let stored = stored.and_then(|pem| inspect(&pem).ok());
         // If runbook chose the names, the inventory alone decides them.
-        let stored = stored
-            .filter(|info| info.has_other_names)
-            .map(CertificateInfo::names);
+        let stored = stored.filter(|info| info.has_other_names).map(CertificateInfo::names);
         if let Some(names) = stored.or(names) {
             leaf.inherit(names);
         }
@@ -253,9 +236,7 @@ fn is_safe_name(name: &str) -> bool {
     !name.is_empty()
         && !name.starts_with('.')
         && name.len() <= 128
-        && name
-            .chars()
-            .all(|c| !c.is_control() && !matches!(c, '/' | '\\'))
+        && name.chars().all(|c| !c.is_control() && !matches!(c, '/' | '\\'))
 }
 
 /// Decides what to do with certificates that the CA issues.
@@ -348,9 +329,7 @@ impl LeafChecker<'_> {
     /// Whether a certificate already expires with its CA, so that renewing it gains nothing. If all
     /// certificates are renewed regardless of their age, the purpose is new keys.
     fn gains_nothing(&self, info: &CertificateInfo) -> bool {
-        let issuer = self
-            .issuer
-            .and_then(|trust| trust.ca_certificates().first());
+        let issuer = self.issuer.and_then(|trust| trust.ca_certificates().first());
         !self.renews_all() && issuer.is_some_and(|ca| info.not_after >= ca.not_after)
     }
 
@@ -429,10 +408,7 @@ pub(super) fn check_leaf(
     }
     let missing = missing_names(&info.sans, &leaf.sans);
     if !missing.is_empty() {
-        return Err(CertificateFault::WrongName {
-            missing,
-            present: info.sans,
-        });
+        return Err(CertificateFault::WrongName { missing, present: info.sans });
     }
     match leaf.sans.first() {
         Some(name) => trust.verify_server(&chain, name, now),
@@ -441,10 +417,7 @@ pub(super) fn check_leaf(
 }
 
 fn keep(info: &CertificateInfo) -> CertificateAction {
-    CertificateAction::Keep {
-        own: !is_ours(info),
-        not_after: info.not_after,
-    }
+    CertificateAction::Keep { own: !is_ours(info), not_after: info.not_after }
 }
 
 /// Whether a certificate was issued here.

@@ -14,11 +14,7 @@ use crate::layout::Layout;
 pub fn read_all(dir: &Path) -> Result<BTreeMap<String, SecretString>, PkiError> {
     let mut names = entries(dir)?;
     for name in names.clone().iter().filter(|name| dir.join(name).is_dir()) {
-        names.extend(
-            entries(&dir.join(name))?
-                .iter()
-                .map(|file| format!("{name}/{file}")),
-        );
+        names.extend(entries(&dir.join(name))?.iter().map(|file| format!("{name}/{file}")));
     }
     let mut all = BTreeMap::new();
     for name in names.into_iter().filter(|name| dir.join(name).is_file()) {
@@ -31,8 +27,7 @@ pub fn read_all(dir: &Path) -> Result<BTreeMap<String, SecretString>, PkiError> 
         let usual = ["ca.crt", "ca.key"].into_iter().find(is_this);
         let name = usual.map_or(name, str::to_owned);
         all.extend(
-            text.filter(|text| text.contains("-----BEGIN "))
-                .map(|text| (name, text.into())),
+            text.filter(|text| text.contains("-----BEGIN ")).map(|text| (name, text.into())),
         );
     }
     Ok(all)
@@ -40,20 +35,13 @@ pub fn read_all(dir: &Path) -> Result<BTreeMap<String, SecretString>, PkiError> 
 
 fn entries(dir: &Path) -> Result<Vec<String>, PkiError> {
     let name = |entry: std::fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
-    match dir.read_dir().and_then(|all| {
-        all.map(|entry| entry.map(name))
-            .collect::<Result<Vec<_>, _>>()
-    }) {
-        Ok(names) => Ok(names
-            .into_iter()
-            .filter(|name| !name.starts_with('.'))
-            .collect()),
+    match dir
+        .read_dir()
+        .and_then(|all| all.map(|entry| entry.map(name)).collect::<Result<Vec<_>, _>>())
+    {
+        Ok(names) => Ok(names.into_iter().filter(|name| !name.starts_with('.')).collect()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-        Err(source) => Err(PkiError::File {
-            doing: "read",
-            path: dir.to_owned(),
-            source,
-        }),
+        Err(source) => Err(PkiError::File { doing: "read", path: dir.to_owned(), source }),
     }
 }
 

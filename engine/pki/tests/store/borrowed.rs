@@ -17,10 +17,7 @@ fn a_borrowed_key_signs_until_the_ca_is_switched() {
     import_ca(dir.path(), ca.pem()).unwrap();
 
     let members = members();
-    let spec = PkiSpec {
-        borrowed_key: Some(&borrowed),
-        ..spec(dir.path(), &members)
-    };
+    let spec = PkiSpec { borrowed_key: Some(&borrowed), ..spec(dir.path(), &members) };
     let key_file = dir.path().join("ca.key");
     ensure(&spec, NOW).unwrap();
     rotate(&spec, Rotation::Add, NOW).unwrap();

@@ -11,29 +11,18 @@ fn creates_everything_once() {
 
     let planned = plan(&spec, NOW).expect("plan");
     assert!(!dir.exists(), "plan writes nothing");
-    assert!(
-        planned
-            .iter()
-            .all(|c| c.action == CertificateAction::Create)
-    );
+    assert!(planned.iter().all(|c| c.action == CertificateAction::Create));
     assert_eq!(ensure(&spec, NOW).expect("ensure"), planned);
     assert_eq!(ensure(&spec, NOW + DAY).expect("again"), Vec::new());
 
     let layout = Layout::new(&dir);
-    for pair in [
-        layout.ca(),
-        layout.client(),
-        layout.server("e1"),
-        layout.peer("e2"),
-    ] {
+    for pair in [layout.ca(), layout.client(), layout.server("e1"), layout.peer("e2")] {
         assert_eq!(mode(&pair.key), 0o600, "{}", pair.key.display());
         assert_eq!(mode(&pair.cert), 0o644);
         assert_eq!(mode(pair.key.parent().expect("parent")), 0o700);
     }
-    let left: Vec<_> = fs::read_dir(dir.join("e1"))
-        .expect("dir")
-        .map(|e| e.expect("entry").file_name())
-        .collect();
+    let left: Vec<_> =
+        fs::read_dir(dir.join("e1")).expect("dir").map(|e| e.expect("entry").file_name()).collect();
     assert_eq!(left.len(), 4, "{left:?}");
 }
 
@@ -108,10 +97,7 @@ fn reissues_only_invalid_certificates() {
     let items: Vec<_> = changed.iter().map(|c| &c.certificate).collect();
     assert_eq!(
         items,
-        [
-            &CertificateId::Server("e1".to_owned()),
-            &CertificateId::Peer("e1".to_owned())
-        ]
+        [&CertificateId::Server("e1".to_owned()), &CertificateId::Peer("e1".to_owned())]
     );
     assert_eq!(
         changed[0].to_string(),
@@ -122,20 +108,14 @@ fn reissues_only_invalid_certificates() {
     let near = NOW + 365 * DAY - 3600;
     let changed = ensure(&spec(dir.path(), &members), near).expect("ensure");
     assert_eq!(changed.len(), 5);
-    assert!(
-        changed
-            .iter()
-            .all(|c| matches!(c.action, CertificateAction::Renew { .. }))
-    );
+    assert!(changed.iter().all(|c| matches!(c.action, CertificateAction::Renew { .. })));
     assert_eq!(fs::read(layout.ca().cert).expect("read"), ca);
 
     let late = NOW + 3000 * DAY;
     let changed = ensure(&spec(dir.path(), &members), late).expect("ensure");
     assert!(changed.iter().all(|c| matches!(
         c.action,
-        CertificateAction::Reissue {
-            why: CertificateFault::Expired { .. }
-        }
+        CertificateAction::Reissue { why: CertificateFault::Expired { .. } }
     )));
     // No leaf outlives the CA.
     let last = NOW + 3653 * DAY - 100 * DAY;
@@ -153,16 +133,9 @@ fn repairs_what_an_interrupted_run_left() {
     let key = PrivateKey::generate().expect("key");
     fs::write(layout.ca().key, key.pem()).expect("write");
     ensure(&spec, NOW).expect("a lone key gets a certificate");
-    assert_eq!(
-        fs::read_to_string(layout.ca().key).expect("read"),
-        key.pem()
-    );
+    assert_eq!(fs::read_to_string(layout.ca().key).expect("read"), key.pem());
     // The key is new, the certificate still the old one.
-    fs::write(
-        layout.peer("e1").key,
-        PrivateKey::generate().expect("key").pem(),
-    )
-    .expect("write");
+    fs::write(layout.peer("e1").key, PrivateKey::generate().expect("key").pem()).expect("write");
     fs::remove_file(layout.server("e2").cert).expect("remove");
     fs::remove_file(layout.client().key).expect("remove");
     let changed = ensure(&spec, NOW).expect("ensure");
@@ -185,10 +158,7 @@ fn compares_addresses_as_addresses() {
     ensure(&spec(dir.path(), &members), NOW).expect("ensure");
     members[0].ips[1] = "FD00:0::1".to_owned();
     assert!(members[0].ips[1].parse::<IpAddr>().is_ok());
-    assert_eq!(
-        ensure(&spec(dir.path(), &members), NOW).expect("ensure"),
-        Vec::new()
-    );
+    assert_eq!(ensure(&spec(dir.path(), &members), NOW).expect("ensure"), Vec::new());
 }
 
 #[test]

@@ -61,12 +61,7 @@ fn openssl_verify(dir: &Path, purpose: &str, cert: &Path) {
         .arg(cert)
         .output()
         .expect("openssl");
-    assert!(
-        out.status.success(),
-        "{}: {}",
-        cert.display(),
-        String::from_utf8_lossy(&out.stderr)
-    );
+    assert!(out.status.success(), "{}: {}", cert.display(), String::from_utf8_lossy(&out.stderr));
 }
 
 fn mode(path: &Path) -> u32 {
@@ -88,16 +83,8 @@ fn snapshot(dir: &Path) -> Vec<(String, Vec<u8>)> {
 }
 
 fn sh(dir: &Path, script: &str) {
-    let out = Command::new("sh")
-        .args(["-ec", script])
-        .current_dir(dir)
-        .output()
-        .expect("sh");
-    assert!(
-        out.status.success(),
-        "{script}: {}",
-        String::from_utf8_lossy(&out.stderr)
-    );
+    let out = Command::new("sh").args(["-ec", script]).current_dir(dir).output().expect("sh");
+    assert!(out.status.success(), "{script}: {}", String::from_utf8_lossy(&out.stderr));
 }
 
 fn read(path: &Path) -> String {

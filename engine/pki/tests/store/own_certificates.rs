@@ -22,11 +22,7 @@ impl OwnCertificates {
         fs::write(dir.path().join("ca.crt"), ca.pem()).expect("write");
         let own = Self { dir, ca };
         let members = members();
-        own.issue(
-            &Layout::new(own.dir.path()).client(),
-            CertificateUsage::Client,
-            &[],
-        );
+        own.issue(&Layout::new(own.dir.path()).client(), CertificateUsage::Client, &[]);
         for m in &members {
             let layout = Layout::new(own.dir.path());
             fs::create_dir(own.dir.path().join(&m.name)).expect("dir");
@@ -56,10 +52,7 @@ impl OwnCertificates {
         let spec = spec(self.dir.path(), &members);
         let before = snapshot(self.dir.path());
         let error = ensure(&spec, now).expect_err("refused");
-        assert_eq!(
-            plan(&spec, now).expect_err("refused").to_string(),
-            error.to_string()
-        );
+        assert_eq!(plan(&spec, now).expect_err("refused").to_string(), error.to_string());
         assert_eq!(snapshot(self.dir.path()), before, "nothing is written");
         assert!(!error.help().is_empty());
         assert!(!format!("{error:?} {error}").contains("PRIVATE"));
@@ -144,10 +137,7 @@ fn renewals_keep_the_names_of_another_cas_certificates() {
     });
     let mut serials = Vec::new();
     for members in [&first, &plain] {
-        let renewal = PkiSpec {
-            renew_s: Some(u64::MAX / 2),
-            ..spec(root.path(), members)
-        };
+        let renewal = PkiSpec { renew_s: Some(u64::MAX / 2), ..spec(root.path(), members) };
         ensure(&renewal, now).expect("ensure");
         let pem = read(&root.path().join("e1/server.crt"));
         let info = inspect(&pem).expect("inspect");
@@ -165,11 +155,7 @@ fn renewals_keep_the_names_of_another_cas_certificates() {
 fn refuses_invalid_certificates_of_the_user() {
     let own = OwnCertificates::new();
     let layout = Layout::new(own.dir.path());
-    own.issue(
-        &layout.peer("e1"),
-        CertificateUsage::Client,
-        &["e1.example"],
-    );
+    own.issue(&layout.peer("e1"), CertificateUsage::Client, &["e1.example"]);
     assert_eq!(
         own.refusal(NOW),
         "`e1/peer.crt` is not valid for `198.18.0.1`, `fd00::1`: it names `e1.example`",
@@ -180,28 +166,12 @@ fn refuses_invalid_certificates_of_the_user() {
         &["e1.example", "198.18.0.1", "fd00::1"],
     );
     assert_eq!(own.refusal(NOW), "`e1/peer.crt` does not allow serverAuth");
-    assert_eq!(
-        own.refusal(NOW + 31 * DAY),
-        "`client.crt` expired on 2027-02-14T08:00:00Z",
-    );
-    assert_eq!(
-        own.refusal(NOW - DAY),
-        "`ca.crt` is not valid before 2027-01-15T07:55:00Z",
-    );
-    fs::write(
-        layout.client().key,
-        PrivateKey::generate().expect("key").pem(),
-    )
-    .expect("write");
-    assert_eq!(
-        own.refusal(NOW),
-        "`client.crt` does not match the private key next to it",
-    );
+    assert_eq!(own.refusal(NOW + 31 * DAY), "`client.crt` expired on 2027-02-14T08:00:00Z",);
+    assert_eq!(own.refusal(NOW - DAY), "`ca.crt` is not valid before 2027-01-15T07:55:00Z",);
+    fs::write(layout.client().key, PrivateKey::generate().expect("key").pem()).expect("write");
+    assert_eq!(own.refusal(NOW), "`client.crt` does not match the private key next to it",);
     fs::remove_file(layout.client().key).expect("remove");
-    assert_eq!(
-        own.refusal(NOW),
-        "`client.crt` has no private key next to it",
-    );
+    assert_eq!(own.refusal(NOW), "`client.crt` has no private key next to it",);
     fs::remove_file(layout.client().cert).expect("remove");
     assert_eq!(
         own.refusal(NOW),
@@ -209,10 +179,7 @@ fn refuses_invalid_certificates_of_the_user() {
     );
     fs::remove_file(layout.ca().cert).expect("remove");
     own.issue(&layout.client(), CertificateUsage::Client, &[]);
-    assert_eq!(
-        own.refusal(NOW),
-        "`client.crt` exists, but the `ca.crt` that issued it is missing",
-    );
+    assert_eq!(own.refusal(NOW), "`client.crt` exists, but the `ca.crt` that issued it is missing",);
 }
 
 #[test]
@@ -228,10 +195,7 @@ fn refuses_certificates_of_another_ca() {
     let same_name = CertificateAuthority::create("corp", PrivateKey::generate().expect("key"), NOW)
         .expect("ca");
     fs::write(own.dir.path().join("ca.crt"), same_name.pem()).expect("write");
-    assert!(
-        own.refusal(NOW)
-            .starts_with("`client.crt` was not issued by the CA")
-    );
+    assert!(own.refusal(NOW).starts_with("`client.crt` was not issued by the CA"));
     let leaf = fs::read_to_string(own.dir.path().join("client.crt")).expect("read");
     fs::write(own.dir.path().join("ca.crt"), leaf).expect("write");
     assert_eq!(own.refusal(NOW), "`ca.crt` is not a CA");
@@ -254,26 +218,11 @@ fn issues_certificates_with_the_users_ca() {
             "openssl ecparam -name secp384r1 -genkey -noout -out ca.key",
             "-----BEGIN EC PRIVATE KEY-----",
         ),
-        (
-            "openssl ecparam -name secp521r1 -genkey -out ca.key",
-            "-----BEGIN EC PRIVATE KEY-----",
-        ),
-        (
-            "openssl genrsa -out ca.key 1024",
-            "-----BEGIN PRIVATE KEY-----",
-        ),
-        (
-            "openssl genrsa -traditional -out ca.key 2048",
-            "-----BEGIN RSA PRIVATE KEY-----",
-        ),
-        (
-            "openssl genpkey -algorithm RSA -out ca.key",
-            "-----BEGIN PRIVATE KEY-----",
-        ),
-        (
-            "openssl genpkey -algorithm ed25519 -out ca.key",
-            "-----BEGIN PRIVATE KEY-----",
-        ),
+        ("openssl ecparam -name secp521r1 -genkey -out ca.key", "-----BEGIN EC PRIVATE KEY-----"),
+        ("openssl genrsa -out ca.key 1024", "-----BEGIN PRIVATE KEY-----"),
+        ("openssl genrsa -traditional -out ca.key 2048", "-----BEGIN RSA PRIVATE KEY-----"),
+        ("openssl genpkey -algorithm RSA -out ca.key", "-----BEGIN PRIVATE KEY-----"),
+        ("openssl genpkey -algorithm ed25519 -out ca.key", "-----BEGIN PRIVATE KEY-----"),
     ] {
         let dir = tempfile::tempdir().expect("temp dir");
         sh(
@@ -294,14 +243,8 @@ fn issues_certificates_with_the_users_ca() {
         assert_eq!(planned[0].to_string(), "keep `ca.crt`, which is your own");
         assert_eq!(ensure(&spec, now).expect(make).len(), 5);
         assert_eq!(ensure(&spec, now).expect(make), Vec::new());
-        sh(
-            dir.path(),
-            "openssl verify -CAfile ca.crt e1/server.crt e2/peer.crt client.crt",
-        );
-        assert_eq!(
-            fs::read_to_string(dir.path().join("ca.key")).expect("read"),
-            key
-        );
+        sh(dir.path(), "openssl verify -CAfile ca.crt e1/server.crt e2/peer.crt client.crt");
+        assert_eq!(fs::read_to_string(dir.path().join("ca.key")).expect("read"), key);
     }
 }
 
@@ -315,9 +258,7 @@ fn refuses_unusable_ca_keys() {
             .expect("inspect")
             .not_before;
         let error = ensure(&spec(dir.path(), &members), now).expect_err("refused");
-        error
-            .to_string()
-            .replace(&format!("{}/", dir.path().display()), "")
+        error.to_string().replace(&format!("{}/", dir.path().display()), "")
     };
     assert_eq!(
         refusal(
@@ -353,9 +294,7 @@ fn never_renews_the_users_own_certificates() {
         "openssl ecparam -name prime256v1 -genkey -noout -out ca.key
         openssl req -x509 -new -key ca.key -subj '/O=Corp/CN=Corp Root' -days 100 -out ca.crt",
     );
-    let now = inspect(&read(&root.path().join("ca.crt")))
-        .expect("inspect")
-        .not_before;
+    let now = inspect(&read(&root.path().join("ca.crt"))).expect("inspect").not_before;
     ensure(&plain, now).expect("ensure");
     let refused = |to: Rotation| {
         let before = snapshot(root.path());
@@ -375,30 +314,14 @@ fn never_renews_the_users_own_certificates() {
         openssl x509 -req -in client.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 20 -extfile client.ext -out client.crt",
     );
     // OpenSSL uses the system clock, which may be a second ahead.
-    let now = inspect(&read(&root.path().join("client.crt")))
-        .expect("inspect")
-        .not_before;
+    let now = inspect(&read(&root.path().join("client.crt"))).expect("inspect").not_before;
     assert!(matches!(refused(Rotation::Add), PkiError::OwnLeaf { .. }));
     let before = snapshot(root.path());
-    let renewal = PkiSpec {
-        renew_s: Some(30 * 86_400),
-        ..plain
-    };
+    let renewal = PkiSpec { renew_s: Some(30 * 86_400), ..plain };
     let error = ensure(&renewal, now).expect_err("own");
-    assert!(
-        matches!(error, PkiError::CannotRenew { own: true, .. }),
-        "{error}"
-    );
-    assert!(
-        error
-            .to_string()
-            .contains("runbook never replaces your own certificates")
-    );
-    assert!(
-        error
-            .help()
-            .contains("replace it with a new certificate and key")
-    );
+    assert!(matches!(error, PkiError::CannotRenew { own: true, .. }), "{error}");
+    assert!(error.to_string().contains("runbook never replaces your own certificates"));
+    assert!(error.help().contains("replace it with a new certificate and key"));
     assert_eq!(snapshot(root.path()), before);
     // It is still valid: without a request to renew it, it is fine.
     assert_eq!(ensure(&plain, now).expect("ensure"), Vec::new());

@@ -20,10 +20,7 @@ fn rotates_the_ca_without_an_outage() {
     let members = members();
     let base = spec(&dir, &members);
     ensure(&base, NOW).expect("ensure");
-    let rotation = PkiSpec {
-        backup_dir: Some(&backup_dir),
-        ..base
-    };
+    let rotation = PkiSpec { backup_dir: Some(&backup_dir), ..base };
     let layout = Layout::new(&dir);
     let (ca, server) = (layout.ca(), layout.server("e1").cert);
     let old = root.path().join("old.crt");
@@ -85,12 +82,9 @@ fn rotates_the_ca_without_an_outage() {
 fn resumes_an_interrupted_rotation() {
     let members = members();
     let key = |path: &Path| PrivateKey::from_pem(&read(path)).expect("key");
-    for interruption in [
-        "next key alone",
-        "key switched",
-        "certificates switched",
-        "half rolled back",
-    ] {
+    for interruption in
+        ["next key alone", "key switched", "certificates switched", "half rolled back"]
+    {
         let root = tempfile::tempdir().expect("temp dir");
         let spec = spec(root.path(), &members);
         ensure(&spec, NOW).expect("ensure");
@@ -115,18 +109,11 @@ fn resumes_an_interrupted_rotation() {
         rotate(&spec, Rotation::Add, NOW).expect(interruption);
         rotate(&spec, Rotation::Switch, NOW).expect(interruption);
         ensure(&spec, NOW).expect(interruption);
-        assert!(
-            rotate(&spec, Rotation::Drop, NOW).expect(interruption),
-            "{interruption}"
-        );
+        assert!(rotate(&spec, Rotation::Drop, NOW).expect(interruption), "{interruption}");
         assert!(!layout.next_key().exists());
         assert_eq!(read(&ca.cert).matches("BEGIN").count(), 1);
         CertificateAuthority::load(&read(&ca.cert), &read(&ca.key)).expect(interruption);
-        let expected = if interruption == "half rolled back" {
-            old_key
-        } else {
-            next
-        };
+        let expected = if interruption == "half rolled back" { old_key } else { next };
         assert_eq!(key(&ca.key).pem(), expected, "{interruption}");
         assert_eq!(ensure(&spec, NOW).expect(interruption), Vec::new());
     }
@@ -166,10 +153,7 @@ fn replaces_another_tools_ca_without_its_key() {
 
     // The common name may be an etcd user, so it outlasts later renewals, too.
     let first = client().serial;
-    let renewal = PkiSpec {
-        renew_s: Some(36_500 * 86_400),
-        ..spec
-    };
+    let renewal = PkiSpec { renew_s: Some(36_500 * 86_400), ..spec };
     ensure(&renewal, now).expect("renew");
     assert_ne!(client().serial, first);
     assert_eq!(client().common_name.as_deref(), Some("admin"));

@@ -13,9 +13,7 @@ use crate::host_values;
 impl PlanBuilder<'_> {
     /// Whether the step waits for one of these hosts, which is off.
     pub(super) fn waits_for_host(&self, step: &Step, hosts: &[HostName]) -> bool {
-        let mut facts = hosts
-            .iter()
-            .filter_map(|host| self.observed.hosts.get(host));
+        let mut facts = hosts.iter().filter_map(|host| self.observed.hosts.get(host));
         matches!(step.on_unreachable, OnUnreachable::Wait(_))
             && facts.any(|facts| facts.as_ref().is_err_and(HostError::is_unreachable))
     }
@@ -54,10 +52,7 @@ impl PlanBuilder<'_> {
 
 /// Only a program does the same whatever its host looks like.
 fn needs_no_facts(step: &Step) -> bool {
-    let undo = step
-        .calls
-        .iter()
-        .flat_map(|call| call.undo.iter().flatten());
+    let undo = step.calls.iter().flat_map(|call| call.undo.iter().flatten());
     let mut calls = step.calls.iter().chain(undo);
     calls.all(|call| call.verb == Verb::Shell) && !host_values::are_used_by(step)
 }

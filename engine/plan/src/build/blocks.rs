@@ -41,13 +41,7 @@ impl PlanBuilder<'_> {
         let is_violated =
             |guard: &&PlannedGuard| matches!(*guard.verdict, Verdict::Violated { .. });
         if let Some(guard) = planned.iter().find(is_violated) {
-            if let [
-                Item::Block {
-                    kind: BlockKind::Runbook(called),
-                    ..
-                },
-            ] = items
-            {
+            if let [Item::Block { kind: BlockKind::Runbook(called), .. }] = items {
                 self.warn_of_skipped_runbook(&called.name, guard);
             }
             return Ok(());
@@ -62,19 +56,11 @@ impl PlanBuilder<'_> {
     pub(super) fn warn_of_skipped_runbook(&mut self, name: &str, when: &PlannedGuard) {
         let text = &when.text;
         let observed = when.verdict.headline();
-        self.warn(format!(
-            "`{name}` is skipped, because `{text}` doesn't hold: {observed}"
-        ));
+        self.warn(format!("`{name}` is skipped, because `{text}` doesn't hold: {observed}"));
     }
 
     fn plan_protected(&mut self, hook: Option<&str>, items: &[Item]) -> PlanResult<()> {
-        let has_set_up = matches!(
-            items.first(),
-            Some(Item::Block {
-                kind: BlockKind::SetUp,
-                ..
-            })
-        );
+        let has_set_up = matches!(items.first(), Some(Item::Block { kind: BlockKind::SetUp, .. }));
         let (set_up, rest) = items.split_at(usize::from(has_set_up));
         let (work, cleanup) = rest.split_at(rest.len().saturating_sub(1));
         if hook.is_some() && self.prepared.request.overrides.contains_key(WITHOUT_HOOKS) {
@@ -89,22 +75,15 @@ impl PlanBuilder<'_> {
         let cleanup = self.plan_beside_work(cleanup, hook, &mut missing)?;
 
         let is_needed = match hook {
-            Some(_) => self
-                .steps_in(set_up.end..cleanup.start)
-                .any(|step| changes_cluster(step)),
-            None => self
-                .steps_in(set_up.start..cleanup.start)
-                .any(|step| step.skipped.is_none()),
+            Some(_) => self.steps_in(set_up.end..cleanup.start).any(|step| changes_cluster(step)),
+            None => self.steps_in(set_up.start..cleanup.start).any(|step| step.skipped.is_none()),
         };
         // A setup is repeated without its guards. With a computed name, it may control a member.
         let controls_member = self
             .earlier_steps()
             .filter(|step| set_up.contains(&step.number))
             .flat_map(|step| &step.work)
-            .any(|work| {
-                self.change_of_member_unit(&work.host, &work.actions)
-                    .is_some()
-            });
+            .any(|work| self.change_of_member_unit(&work.host, &work.actions).is_some());
         for step in self.steps_in(set_up.start..cleanup.end) {
             if cleanup.contains(&step.number) {
                 step.role.cleans_up_from = Some(set_up.start);
@@ -144,14 +123,8 @@ impl PlanBuilder<'_> {
     ) -> PlanResult<Range<usize>> {
         let first = self.step_count + 1;
         let (known, was_beside) = ((self.is_opaque, self.has_own_program), self.is_beside_work);
-        self.is_beside_work |= hook.is_some()
-            || matches!(
-                items,
-                [Item::Block {
-                    kind: BlockKind::Cleanup,
-                    ..
-                }]
-            );
+        self.is_beside_work |=
+            hook.is_some() || matches!(items, [Item::Block { kind: BlockKind::Cleanup, .. }]);
         let outdated = hook.map(|_| self.outdated.clone());
         std::mem::swap(&mut self.required_hosts, missing);
         let planned = self.plan_items(items);

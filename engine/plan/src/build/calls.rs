@@ -83,9 +83,8 @@ impl PlanBuilder<'_> {
         let start = is_later.then(|| self.prediction.view.clone());
         let outer_start = std::mem::replace(&mut self.calls.start, start);
         let names = called.names.iter();
-        let outer_values: Vec<_> = names
-            .filter_map(|name| Some((name.clone(), self.values.get(name)?.clone())))
-            .collect();
+        let outer_values: Vec<_> =
+            names.filter_map(|name| Some((name.clone(), self.values.get(name)?.clone()))).collect();
         let outer_first_step = self.calls.first_step.replace(self.step_count + 1);
         self.pass_declarations(|name| called.names.contains(name));
         self.calling_lines.push(line);
@@ -108,19 +107,16 @@ impl PlanBuilder<'_> {
             self.explain(format!("`{}` has nothing to do: {why}", called.name));
             return Ok(());
         }
-        self.refuse_retired_cluster(called, items)
-            .map_err(|problem| problem.at(line))?;
+        self.refuse_retired_cluster(called, items).map_err(|problem| problem.at(line))?;
         let later_line = self.calls.start.as_ref().map(|_| line);
         for index in called.requires.clone() {
-            self.refuse_stale_guard(called, index)
-                .map_err(|problem| problem.at(line))?;
+            self.refuse_stale_guard(called, index).map_err(|problem| problem.at(line))?;
             self.plan_require(index, later_line)?;
         }
         let first = self.step_count + 1;
         self.plan_lines(items)
             .map_err(|problem| self.explain_early_tls(called, items, problem, line))?;
-        self.refuse_conflicts(called, first)
-            .map_err(|problem| problem.at(line))?;
+        self.refuse_conflicts(called, first).map_err(|problem| problem.at(line))?;
         self.warn_about_earlier_backup(called, first);
         Ok(())
     }
@@ -213,11 +209,7 @@ impl PlanBuilder<'_> {
         };
         if !is_open {
             let is_same = then.verdict == now || !has_arguments;
-            return Some(if is_same {
-                then
-            } else {
-                self.as_refusal(then, line)
-            });
+            return Some(if is_same { then } else { self.as_refusal(then, line) });
         }
         if !used.warn_only {
             self.items.push(PlanItem::Ensure(Box::new(PlannedGuard {
@@ -226,10 +218,7 @@ impl PlanBuilder<'_> {
                 ..then.clone()
             })));
         }
-        now.holds().then_some(PlannedGuard {
-            verdict: now,
-            ..then
-        })
+        now.holds().then_some(PlannedGuard { verdict: now, ..then })
     }
 
     /// A guard that doesn't hold in the predicted state, with the reason why that state counts.
@@ -253,10 +242,7 @@ impl PlanBuilder<'_> {
         if start.specs == self.observed.specs {
             return Ok(());
         }
-        let as_seen_by_run = View {
-            specs: self.observed.specs.clone(),
-            ..start.clone()
-        };
+        let as_seen_by_run = View { specs: self.observed.specs.clone(), ..start.clone() };
         let used = &self.prepared.request.checked.requires()[index..=index];
         for guard in self.plan_guards(used, start)? {
             if guard.verdict.holds() && !guard.passes(&guard.evaluate(&as_seen_by_run)) {
@@ -295,9 +281,7 @@ impl PlanBuilder<'_> {
         let calls = || Item::steps(items).into_iter().flat_map(|step| &step.calls);
         let view = self.start_view();
         let lacks_tls = |spec: &MemberSpec| {
-            let settings = view
-                .facts(&spec.host)
-                .map(|facts| next_settings(facts, spec));
+            let settings = view.facts(&spec.host).map(|facts| next_settings(facts, spec));
             spec.switches_to_tls && settings.is_some_and(|s| !s.is_empty() && !s.is_on("cert-file"))
         };
         let failed = calls().find(|call| problem.span == Some(call.span));
@@ -322,14 +306,10 @@ impl PlanBuilder<'_> {
 
     /// Refuses steps from number `first` on that can't be in one run with the steps before.
     fn refuse_conflicts(&self, called: &CalledRunbook, first: usize) -> PlanResult<()> {
-        let (mut earlier, own): (Vec<_>, Vec<_>) = self
-            .earlier_steps()
-            .flat_map(placed_actions)
-            .partition(|placed| placed.step < first);
+        let (mut earlier, own): (Vec<_>, Vec<_>) =
+            self.earlier_steps().flat_map(placed_actions).partition(|placed| placed.step < first);
         earlier.retain(|placed| placed.may_change);
-        let pairs = own
-            .iter()
-            .flat_map(|own| earlier.iter().map(move |earlier| (earlier, own)));
+        let pairs = own.iter().flat_map(|own| earlier.iter().map(move |earlier| (earlier, own)));
         for (earlier, own) in pairs {
             if let Some(why) = conflict(earlier, own) {
                 let step = self.shown_number(earlier.step);

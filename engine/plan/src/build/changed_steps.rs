@@ -28,10 +28,8 @@ impl PlanBuilder<'_> {
     /// old state again.
     pub(super) fn cause_of(&self, step: &Step, planned: &PlanStep) -> PlanResult<Option<usize>> {
         let mut causes = Vec::new();
-        let reacting = step
-            .when
-            .iter()
-            .filter(|used| !matches!(used.as_built_in(), Some((_, true))));
+        let reacting =
+            step.when.iter().filter(|used| !matches!(used.as_built_in(), Some((_, true))));
         for title in reacting.flat_map(GuardUse::built_ins).filter_map(title_of) {
             causes.extend(self.changed_steps(step, title)?);
         }
@@ -43,16 +41,12 @@ impl PlanBuilder<'_> {
         let paths = |step: &PlanStep| -> Vec<_> {
             let of_host = step.work.iter().flat_map(|work| {
                 let undo = work.actions.iter().flat_map(|action| &action.undo);
-                undo.filter_map(restored_item)
-                    .map(|item| (work.host.clone(), item.to_owned()))
+                undo.filter_map(restored_item).map(|item| (work.host.clone(), item.to_owned()))
             });
             of_host.collect()
         };
         let own = paths(planned);
-        let mut between = self
-            .earlier_steps()
-            .rev()
-            .take_while(|other| other.number >= first);
+        let mut between = self.earlier_steps().rev().take_while(|other| other.number >= first);
         let collides = between.any(|other| paths(other).iter().any(|path| own.contains(path)));
         let has_undo = actions(planned).any(|action| !action.undo.is_empty());
         Ok((has_undo && !collides && !self.is_beside_work).then_some(first))
@@ -69,14 +63,9 @@ impl PlanBuilder<'_> {
     fn changed_steps(&self, step: &Step, written: &Node<Expr>) -> PlanResult<Vec<&PlanStep>> {
         let title = self.eval_text(written)?;
         // A loop repeats titles. Those that this step has seen in an earlier round don't count.
-        let from_last = self
-            .earlier_steps()
-            .rev()
-            .skip_while(|other| other.title != title);
+        let from_last = self.earlier_steps().rev().skip_while(|other| other.title != title);
         let since_own_turn = from_last.take_while(|other| other.place != to_place(step.span));
-        let mut named: Vec<_> = since_own_turn
-            .filter(|other| other.title == title)
-            .collect();
+        let mut named: Vec<_> = since_own_turn.filter(|other| other.title == title).collect();
         // A loop without values, or a runbook with nothing to do, leaves its steps out.
         let is_left_out = || {
             let all = walk::all_steps(self.prepared.request.checked).into_iter();
@@ -85,13 +74,14 @@ impl PlanBuilder<'_> {
         };
         if named.is_empty() && !is_left_out() {
             let why = format!("no earlier step has the title {}", quoted(&title));
-            let help = match closest_match(
-                &title,
-                self.earlier_steps().map(|other| other.title.as_str()),
-            ) {
-                Some(near) => format!("did you mean {}?", quoted(&near)),
-                None => "write the title of a step above this one, as the plan shows it".to_owned(),
-            };
+            let help =
+                match closest_match(&title, self.earlier_steps().map(|other| other.title.as_str()))
+                {
+                    Some(near) => format!("did you mean {}?", quoted(&near)),
+                    None => {
+                        "write the title of a step above this one, as the plan shows it".to_owned()
+                    }
+                };
             return Err(SpannedError::from(PlanErrorKind::Verb { why, help }).at(written.span));
         }
         named.retain(|other| {

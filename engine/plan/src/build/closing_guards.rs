@@ -41,9 +41,7 @@ impl PlanBuilder<'_> {
         // The first guard explains the later ones.
         if !self.warnings.iter().any(|known| known.ends_with(&why)) {
             let guard = &planned.text;
-            self.warn(format!(
-                "`{guard}` is expected to fail after the run's changes: {why}"
-            ));
+            self.warn(format!("`{guard}` is expected to fail after the run's changes: {why}"));
         }
     }
 

@@ -22,9 +22,7 @@ impl PlanBuilder<'_> {
         step: &Step,
         hosts: &mut Vec<HostName>,
     ) -> PlanResult<(Vec<HostName>, String)> {
-        let mut all: Vec<_> = hosts
-            .extract_if(.., |host| self.skips_member(step, host))
-            .collect();
+        let mut all: Vec<_> = hosts.extract_if(.., |host| self.skips_member(step, host)).collect();
         let mut reasons = Vec::new();
         if !all.is_empty() {
             reasons.push(format!("etcd doesn't respond on {}", join_names(&all)));
@@ -43,10 +41,7 @@ impl PlanBuilder<'_> {
             }
             if !left_out.is_empty() {
                 let text = self.scope(self.observed).source_text(guard.span);
-                reasons.push(format!(
-                    "`{text}` does not hold on {}",
-                    join_names(&left_out)
-                ));
+                reasons.push(format!("`{text}` does not hold on {}", join_names(&left_out)));
             }
             hosts.retain(|host| !left_out.contains(host));
             all.append(&mut left_out);
@@ -79,13 +74,8 @@ impl PlanBuilder<'_> {
             }
             _ => None,
         });
-        let of_member = step
-            .host_values
-            .iter()
-            .filter_map(|name| name.strip_prefix("member."));
-        of_member
-            .chain(of_loop_host)
-            .any(|field| REPORTED.contains(&field))
+        let of_member = step.host_values.iter().filter_map(|name| name.strip_prefix("member."));
+        of_member.chain(of_loop_host).any(|field| REPORTED.contains(&field))
     }
 
     /// None if the value would have to be read from an unreachable host. That host stays in the step,
@@ -100,11 +90,8 @@ impl PlanBuilder<'_> {
         let is_unread = self.observed.facts(host).is_none() && host_values::are_used_by(step);
         let changed_steps = self.decide_changed(step)?;
         let verdict = self.on_host(host, |scope| {
-            let scope = EvalScope {
-                changed_steps: Some(&changed_steps),
-                shared: Some(shared),
-                ..*scope
-            };
+            let scope =
+                EvalScope { changed_steps: Some(&changed_steps), shared: Some(shared), ..*scope };
             verdict_on_host(&scope, &guard.condition, &self.prediction.view)
         });
         let (why, help) = match verdict {

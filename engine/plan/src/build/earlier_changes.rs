@@ -46,8 +46,7 @@ impl PlanBuilder<'_> {
             edits_settings: !is_file_verb,
             cause: Cause::new(self.authors_line(call.span), self.step_count),
         };
-        self.outdated
-            .note(&change, self.observed, &self.prediction.view)
+        self.outdated.note(&change, self.observed, &self.prediction.view)
     }
 
     /// Someone else changes the values that an `ensure` waits for.
@@ -80,10 +79,7 @@ impl PlanBuilder<'_> {
         let runbook = self.prepared.request.checked;
         let lets = runbook.lets().iter().map(|l| (&l.name, &l.value));
         let targets = runbook.targets().iter().map(|t| (&t.name, &t.hosts));
-        for (_, value) in lets
-            .chain(targets)
-            .filter(|(name, _)| is_wanted(&name.value))
-        {
+        for (_, value) in lets.chain(targets).filter(|(name, _)| is_wanted(&name.value)) {
             self.outdated.pass(value.span);
         }
     }

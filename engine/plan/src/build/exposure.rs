@@ -39,10 +39,7 @@ impl Exposure {
 
     /// Whether there is more than a precaution.
     pub fn is_likely(&self) -> bool {
-        self.named.is_some()
-            || self
-                .dependency()
-                .is_some_and(|one| one.reach >= Reach::Affects)
+        self.named.is_some() || self.dependency().is_some_and(|one| one.reach >= Reach::Affects)
     }
 
     /// Whether a member may restart, now or with a delay.
@@ -87,11 +84,7 @@ impl PlanBuilder<'_> {
         before: &MembersBefore,
     ) -> Exposure {
         let mut exposure = Exposure::default();
-        for work in planned
-            .work
-            .iter()
-            .filter(|work| self.may_serve(&work.host))
-        {
+        for work in planned.work.iter().filter(|work| self.may_serve(&work.host)) {
             let Some(installation) = self.members_view().installation_on_host(&work.host) else {
                 continue;
             };
@@ -197,9 +190,7 @@ pub(super) fn seems_to_start(work: &HostWork) -> bool {
                 action.service_state(),
                 Some((_, ServiceState::Running | ServiceState::Restarted))
             )
-            || action
-                .program_words()
-                .any(|word| ["start", "restart"].contains(&word.as_str()))
+            || action.program_words().any(|word| ["start", "restart"].contains(&word.as_str()))
     })
 }
 
@@ -211,9 +202,7 @@ pub(super) fn changes<'a>(
     let position = |place: Place| (place.source, place.start, place.end);
     // The first round of a loop stands for all of them.
     let calls = step.calls.iter().rev();
-    let calls: BTreeMap<_, _> = calls
-        .map(|call| (position(to_place(call.span)), call))
-        .collect();
+    let calls: BTreeMap<_, _> = calls.map(|call| (position(to_place(call.span)), call)).collect();
     let changes = work.actions.iter().filter(|planned| planned.changes_host());
     changes.filter_map(move |planned| Some((*calls.get(&position(planned.place))?, planned)))
 }

@@ -51,18 +51,11 @@ impl PlanBuilder<'_> {
         let local_fault = self.check_destination(host, action);
         // The author's own command may well be what prepares the path.
         let is_prepared = self.has_own_program || !self.named_here.is_empty();
-        let on_host = self
-            .prediction
-            .view
-            .facts(host)
-            .and_then(|facts| fault(action, facts));
+        let on_host = self.prediction.view.facts(host).and_then(|facts| fault(action, facts));
         let (why, help) = match (on_host, local_fault) {
             (Some((path, fault)), _) if !is_prepared => {
                 let (what, help) = fault.describe();
-                (
-                    format!("{} on `{host}` {what}", quoted(path)),
-                    help.to_owned(),
-                )
+                (format!("{} on `{host}` {what}", quoted(path)), help.to_owned())
             }
             (_, Some(problem)) if !is_prepared || self.has_stopped_cluster() => {
                 (problem.why, problem.help)
@@ -115,10 +108,7 @@ fn fault<'a>(action: &'a Action, facts: &'a HostFacts) -> Option<(&'a str, Fault
             let is_removed_earlier = kind(path) == Some(FileKind::Absent);
             (!is_removed_earlier).then_some((path, fault))
         }
-        Action::WriteFile {
-            content: FileContent::Link { .. },
-            ..
-        } => None,
+        Action::WriteFile { content: FileContent::Link { .. }, .. } => None,
         Action::WriteFile { path: dest, .. }
         | Action::Upload { dest, .. }
         | Action::CopyOver { dest, .. }
@@ -127,15 +117,16 @@ fn fault<'a>(action: &'a Action, facts: &'a HostFacts) -> Option<(&'a str, Fault
             Some((dest, Fault::IsDirectory))
         }
         Action::CopyOver { source: path, .. }
-        | Action::Download {
-            source: DownloadSource::File(path),
-            ..
-        } => match (kind(path)?, &facts.dirs.get(path)?.obstacle) {
-            _ if is_directory(path) => Some((path, Fault::IsDirectory)),
-            (FileKind::Link, Some(Obstacle::BrokenLink(_))) => Some((path, Fault::IsBrokenLink)),
-            (FileKind::Absent, _) => Some((path, Fault::Missing)),
-            (FileKind::File | FileKind::Dir | FileKind::Link | FileKind::Other, _) => None,
-        },
+        | Action::Download { source: DownloadSource::File(path), .. } => {
+            match (kind(path)?, &facts.dirs.get(path)?.obstacle) {
+                _ if is_directory(path) => Some((path, Fault::IsDirectory)),
+                (FileKind::Link, Some(Obstacle::BrokenLink(_))) => {
+                    Some((path, Fault::IsBrokenLink))
+                }
+                (FileKind::Absent, _) => Some((path, Fault::Missing)),
+                (FileKind::File | FileKind::Dir | FileKind::Link | FileKind::Other, _) => None,
+            }
+        }
         _ => None,
     }
 }

@@ -21,24 +21,16 @@ use runbook_model::view::View;
 
 pub(super) fn add(plan: &mut Plan, view: &View, request: &Request<'_>) {
     let stops_idle_member = |work: &&HostWork| {
-        let (change, status) = (
-            plan.planned_member_change(work),
-            view.cluster.status(&work.host),
-        );
+        let (change, status) = (plan.planned_member_change(work), view.cluster.status(&work.host));
         change.is_some_and(|change| change.stops_at.is_some())
             && plan.quorum_before.healthy > 0
             && status.is_none_or(|status| {
-                let is_stray = view
-                    .cluster
-                    .main_cluster_id()
-                    .is_some_and(|id| id != status.cluster_id);
+                let is_stray =
+                    view.cluster.main_cluster_id().is_some_and(|id| id != status.cluster_id);
                 !view.votes.is_healthy_voter(status) || is_stray
             })
     };
-    let idle = plan
-        .steps()
-        .flat_map(|step| &step.work)
-        .filter(stops_idle_member);
+    let idle = plan.steps().flat_map(|step| &step.work).filter(stops_idle_member);
     plan.forecast.not_voting = idle.map(|work| work.host.clone()).collect();
     plan.forecast.deletes_pod_data = Stake::of(plan).is_some_and(|stake| {
         stake.kept != Kept::Elected
@@ -59,10 +51,8 @@ pub(super) fn add(plan: &mut Plan, view: &View, request: &Request<'_>) {
         planned.within_ms.is_some()
             && planned.demands(|guard| matches!(guard, Guard::VersionRuns { .. }))
     }) {
-        let running = view
-            .cluster
-            .serving()
-            .map(|(host, status)| (host.clone(), status.version.clone()));
+        let running =
+            view.cluster.serving().map(|(host, status)| (host.clone(), status.version.clone()));
         plan.forecast.versions = running.collect();
     }
     // Another refusal is the more direct reason.
@@ -95,27 +85,17 @@ fn present_versions(plan: &Plan, view: &View) -> BTreeSet<String> {
 /// The hosts whose member the run removes, and doesn't add again.
 pub(super) fn leaving_hosts(plan: &Plan) -> Vec<&HostName> {
     let leaves = |name: &String| {
-        plan.actions()
-            .any(|planned| planned.action.removed_member() == Some(name))
-            && plan
-                .actions()
-                .all(|planned| planned.action.added_member() != Some(name))
+        plan.actions().any(|planned| planned.action.removed_member() == Some(name))
+            && plan.actions().all(|planned| planned.action.added_member() != Some(name))
     };
-    plan.members
-        .values()
-        .filter(|spec| leaves(&spec.name))
-        .map(|spec| &spec.host)
-        .collect()
+    plan.members.values().filter(|spec| leaves(&spec.name)).map(|spec| &spec.host).collect()
 }
 
 fn announce_stranded_api_servers(plan: &mut Plan, view: &View) {
     let mut stranded = stranded_api_servers(&leaving_hosts(plan), view);
     // A run that restarts an API server has given it other endpoints, or has stopped it on purpose.
     for work in plan.steps().flat_map(|step| &step.work) {
-        let mut services = work
-            .actions
-            .iter()
-            .filter_map(|planned| planned.action.service_state());
+        let mut services = work.actions.iter().filter_map(|planned| planned.action.service_state());
         if services.any(|(name, _)| name == "kube-apiserver") {
             stranded.remove(&work.host);
         }
@@ -191,10 +171,7 @@ fn restored_backup(plan: &Plan, view: &View, now_s: i64) -> Option<RestoredBacku
         }
         _ => None,
     })?;
-    let found = view
-        .snapshots
-        .get(path)
-        .filter(|found| found.refused.is_empty())?;
+    let found = view.snapshots.get(path).filter(|found| found.refused.is_empty())?;
     Some(RestoredBackup {
         path: path.to_owned(),
         taken_s: found.taken_s,
@@ -235,10 +212,7 @@ fn quorum_refusal(plan: &Plan) -> Option<PlannedGuard> {
         planned.demands(|guard| matches!(guard, Guard::QuorumSafe { .. })) && planned.is_binding()
     };
     if let Some(own) = step.requires.iter().find(is_quorum_safe) {
-        return Some(PlannedGuard {
-            verdict: PlannedVerdict::observed(verdict),
-            ..own.clone()
-        });
+        return Some(PlannedGuard { verdict: PlannedVerdict::observed(verdict), ..own.clone() });
     }
     waits.then(|| PlannedGuard {
         guard: Guard::QuorumSafe {

@@ -169,22 +169,15 @@ impl PlanBuilder<'_> {
             ""
         };
 
-        let step = format!(
-            "step {} `{}`",
-            self.shown_number(planned.number),
-            planned.title
-        );
+        let step = format!("step {} `{}`", self.shown_number(planned.number), planned.title);
         if has_own_else || follows_program || follows_wait {
-            self.foresight.warnings.push(format!(
-                "`{}` is expected to stop the run at {step}{unless}",
-                guard.text
-            ));
+            self.foresight
+                .warnings
+                .push(format!("`{}` is expected to stop the run at {step}{unless}", guard.text));
             return;
         }
-        let is_past_return = self
-            .items
-            .iter()
-            .any(|item| matches!(item, PlanItem::Irreversible { .. }));
+        let is_past_return =
+            self.items.iter().any(|item| matches!(item, PlanItem::Irreversible { .. }));
         self.foresight.stop.get_or_insert(ForeseenStop {
             guard: guard.clone(),
             step,

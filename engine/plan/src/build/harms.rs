@@ -18,16 +18,13 @@ use crate::request::Request;
 /// The plan must already have its forecast.
 pub(super) fn add(plan: &mut Plan, view: &View, request: &Request<'_>) {
     // A cluster that the run fills from a snapshot isn't empty.
-    let restores = plan
-        .actions()
-        .any(|planned| matches!(planned.action, Action::RestoreDataDir { .. }));
+    let restores =
+        plan.actions().any(|planned| matches!(planned.action, Action::RestoreDataDir { .. }));
     if restores {
         plan.requires.retain(|planned| {
             !matches!(
                 planned.guard,
-                Guard::Harmless {
-                    harm: Harm::EmptyCluster { .. } | Harm::UnreadBackups { .. }
-                }
+                Guard::Harmless { harm: Harm::EmptyCluster { .. } | Harm::UnreadBackups { .. } }
             )
         });
     }
@@ -40,12 +37,7 @@ pub(super) fn add(plan: &mut Plan, view: &View, request: &Request<'_>) {
     ];
     for harm in harms.into_iter().flatten() {
         let guard = Guard::Harmless { harm };
-        plan.requires.push(implied_guard(
-            guard,
-            view,
-            Place::default(),
-            request.overrides,
-        ));
+        plan.requires.push(implied_guard(guard, view, Place::default(), request.overrides));
     }
 }
 

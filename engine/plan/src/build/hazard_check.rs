@@ -30,9 +30,7 @@ impl HazardCheck {
         let member = view.specs.get(host);
         if let Self::NotYet = self
             && let Some(facts) = view.facts(host)
-            && !actions
-                .iter()
-                .all(|one| is_harmless(&one.action, member, facts))
+            && !actions.iter().all(|one| is_harmless(&one.action, member, facts))
         {
             *self = Self::From(at, Box::new(facts.clone()));
         }
@@ -56,10 +54,7 @@ fn is_harmless(action: &Action, member: Option<&MemberSpec>, facts: &HostFacts) 
         | Action::Shell { .. }
         | Action::Download { .. }
         | Action::RestoreKeys { .. }
-        | Action::ChangeCluster {
-            change: ClusterChange::Auth { .. },
-            ..
-        } => true,
+        | Action::ChangeCluster { change: ClusterChange::Auth { .. }, .. } => true,
         Action::WriteFile { .. } => action.patch().is_none(),
         Action::Upload { dest, .. } => member.is_none_or(|spec| !spec.has_settings_in(dest)),
         Action::Service { unit, .. } => {

@@ -57,9 +57,7 @@ impl PlanBuilder<'_> {
         let path = Path::new(backup.path);
         let store = PendingBackup::parse(path).map_or(path, |pending| pending.store);
         let action = PlannedAction {
-            action: Action::StoreBackup {
-                dest: backup.path.to_owned(),
-            },
+            action: Action::StoreBackup { dest: backup.path.to_owned() },
             summary: format!("store the snapshot as a new backup in {}", store.display()),
             change: changes("absent -> compressed; only warns if that fails"),
             undo: Vec::new(),
@@ -74,10 +72,7 @@ impl PlanBuilder<'_> {
             role: StepRole::default(),
             requires: Vec::new(),
             ensures: Vec::new(),
-            work: vec![HostWork {
-                host: backup.host.clone(),
-                actions: vec![action],
-            }],
+            work: vec![HostWork { host: backup.host.clone(), actions: vec![action] }],
             quorum_after: self.prediction.view.quorum(),
             ..backup.save.clone()
         }
@@ -89,18 +84,8 @@ fn unstored<'p>(steps: impl Iterator<Item = &'p PlanStep>) -> Vec<Unstored<'p>> 
     for step in steps {
         for HostWork { host, actions } in &step.work {
             for planned in actions {
-                if let Action::SaveSnapshot {
-                    dest,
-                    is_held: true,
-                    ..
-                } = &planned.action
-                {
-                    backups.push(Unstored {
-                        save: step,
-                        path: dest,
-                        host,
-                        is_restored: false,
-                    });
+                if let Action::SaveSnapshot { dest, is_held: true, .. } = &planned.action {
+                    backups.push(Unstored { save: step, path: dest, host, is_restored: false });
                 } else if let Action::StoreBackup { dest } = &planned.action {
                     backups.retain(|backup| backup.path != dest);
                 } else if let Action::RestoreDataDir { .. } = &planned.action {

@@ -34,11 +34,7 @@ impl PlanBuilder<'_> {
                 else {
                     continue;
                 };
-                let hosts = found
-                    .entry((name, from))
-                    .or_default()
-                    .entry(value)
-                    .or_default();
+                let hosts = found.entry((name, from)).or_default().entry(value).or_default();
                 if !hosts.contains(&host) {
                     hosts.push(host.clone());
                 }
@@ -46,9 +42,8 @@ impl PlanBuilder<'_> {
         }
         let mut listed = self.prepared.parameters.listed.clone();
         for ((name, from), values) in found {
-            let values = values
-                .iter()
-                .map(|(value, hosts)| format!("{value} on {}", join_names(hosts)));
+            let values =
+                values.iter().map(|(value, hosts)| format!("{value} on {}", join_names(hosts)));
             listed.push(Parameter {
                 name: name.clone(),
                 value: values.collect::<Vec<_>>().join("; "),

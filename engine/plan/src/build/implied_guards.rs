@@ -127,14 +127,8 @@ impl PlanBuilder<'_> {
                 !only_uses_api || crate::verbs::runtime::is_checked_for_maintenance(&found)
             })
         });
-        let members: Vec<_> = members
-            .filter(|host| !self.is_only_renamed(host))
-            .cloned()
-            .collect();
-        let guard = Guard::InstallationMatches {
-            installs: members.clone(),
-            members,
-        };
+        let members: Vec<_> = members.filter(|host| !self.is_only_renamed(host)).cloned().collect();
+        let guard = Guard::InstallationMatches { installs: members.clone(), members };
         Some(self.implied_guard(guard, Place::default())).filter(PlannedGuard::refuses)
     }
 
@@ -153,9 +147,7 @@ impl PlanBuilder<'_> {
     /// only after it has stopped a member.
     fn access_refusal(&self, requires: &[PlannedGuard]) -> Option<PlannedGuard> {
         let members = self.prepared.members.iter().map(|m| m.host.clone());
-        let guard = Guard::AccessGranted {
-            members: members.collect(),
-        };
+        let guard = Guard::AccessGranted { members: members.collect() };
         let changes = |item: &PlanItem| match item {
             PlanItem::Step(step) => step.changing_hosts().next().is_some(),
             _ => false,
@@ -182,12 +174,8 @@ impl PlanBuilder<'_> {
                 .iter()
                 .any(|g| matches!(&g.guard, Guard::Reachable { hosts } if hosts.contains(host)))
         };
-        let hosts: Vec<HostName> = self
-            .required_hosts
-            .iter()
-            .filter(|h| !covered(h))
-            .cloned()
-            .collect();
+        let hosts: Vec<HostName> =
+            self.required_hosts.iter().filter(|h| !covered(h)).cloned().collect();
         let place = Place::default();
         (!hosts.is_empty()).then(|| self.implied_guard(Guard::Reachable { hosts }, place))
     }
@@ -204,22 +192,15 @@ impl PlanBuilder<'_> {
 fn drop_repeated_refusals(requires: &mut Vec<PlannedGuard>) {
     let misses_tools = |planned: &PlannedGuard| {
         planned.refuses()
-            && matches!(
-                planned.guard,
-                Guard::SnapshotFits { .. } | Guard::ToolsPresent { .. }
-            )
+            && matches!(planned.guard, Guard::SnapshotFits { .. } | Guard::ToolsPresent { .. })
     };
     let is_final =
         |planned: &&PlannedGuard| misses_tools(planned) && planned.override_name.is_none();
     let Some(kept) = requires.iter().find(is_final).cloned() else {
         return;
     };
-    let cause = |verdict: &PlannedVerdict| {
-        verdict
-            .prediction()
-            .unwrap_or(verdict.headline())
-            .to_owned()
-    };
+    let cause =
+        |verdict: &PlannedVerdict| verdict.prediction().unwrap_or(verdict.headline()).to_owned();
     requires.retain(|other| {
         *other == kept || !misses_tools(other) || cause(&other.verdict) != cause(&kept.verdict)
     });
@@ -262,10 +243,7 @@ fn text_and_override(guard: &Guard) -> (String, Option<&'static str>) {
         Guard::ForeignFilesKept { files } => {
             let hosts: BTreeSet<_> = files.iter().map(|file| file.host.clone()).collect();
             let hosts: Vec<_> = hosts.into_iter().collect();
-            (
-                on("foreign-files-kept", &hosts),
-                Some(REPLACE_FILES_OVERRIDE),
-            )
+            (on("foreign-files-kept", &hosts), Some(REPLACE_FILES_OVERRIDE))
         }
         Guard::InstallationMatches { members, .. } => (on("installation-matches", members), None),
         Guard::CertificatesUsable { members } => (on("certificates-usable", members), None),
@@ -278,24 +256,21 @@ fn text_and_override(guard: &Guard) -> (String, Option<&'static str>) {
         Guard::SafeToRestart { members } => (on("safe-to-restart", members), None),
         Guard::AccessGranted { members } => (on("access-granted", members), None),
         Guard::RunsAsRoot { hosts, .. } => (on("runs-as-root", hosts), None),
-        Guard::SnapshotHashed { path } => (
-            format!("snapshot-hashed({path})"),
-            Some(WITHOUT_HASH_OVERRIDE),
-        ),
+        Guard::SnapshotHashed { path } => {
+            (format!("snapshot-hashed({path})"), Some(WITHOUT_HASH_OVERRIDE))
+        }
         Guard::SnapshotOwned { path, .. } => {
             (format!("snapshot-owned({path})"), Some(OTHER_CLUSTER))
         }
-        Guard::SnapshotUncorrupted { snapshot } => (
-            format!("snapshot-uncorrupted({snapshot})"),
-            Some(CORRUPT_SNAPSHOT),
-        ),
+        Guard::SnapshotUncorrupted { snapshot } => {
+            (format!("snapshot-uncorrupted({snapshot})"), Some(CORRUPT_SNAPSHOT))
+        }
         Guard::SnapshotWithinQuota { snapshot, .. } => {
             (format!("snapshot-within-quota({snapshot})"), None)
         }
-        Guard::SnapshotGrantsAccess { path, .. } => (
-            format!("snapshot-grants-access({path})"),
-            Some(WITHOUT_LOGIN),
-        ),
+        Guard::SnapshotGrantsAccess { path, .. } => {
+            (format!("snapshot-grants-access({path})"), Some(WITHOUT_LOGIN))
+        }
         Guard::ClusterHealthy { members } => (on("cluster-healthy", members), None),
         Guard::DataKept { stake } => (on("data-kept", &stake.hosts), Some(DISCARD_DATA)),
         Guard::OneCluster { members } => {
@@ -305,10 +280,7 @@ fn text_and_override(guard: &Guard) -> (String, Option<&'static str>) {
         Guard::DiskFree { hosts, bytes, path } => {
             let bytes = runbook_model::units::bytes(*bytes);
             let path = path.as_deref().unwrap_or("the data directory");
-            (
-                format!("disk-free({}, {bytes}, {path})", join_names(hosts)),
-                None,
-            )
+            (format!("disk-free({}, {bytes}, {path})", join_names(hosts)), None)
         }
         // Runbooks write these. Where the planner adds one, the caller gives it a text.
         Guard::AllServing { .. }

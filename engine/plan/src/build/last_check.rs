@@ -19,8 +19,7 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
         return;
     }
     let Some(objection) = objection_to_plan(plan, Initiator::Operator, view) else {
-        plan.requires
-            .extend(old_voters_guard(plan, view, overrides));
+        plan.requires.extend(old_voters_guard(plan, view, overrides));
         return;
     };
 

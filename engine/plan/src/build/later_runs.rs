@@ -42,10 +42,7 @@ impl PlanBuilder<'_> {
 
     /// These values are those that the plan has observed, and not those that it predicts.
     fn later_scope(&self) -> EvalScope<'_> {
-        EvalScope {
-            givers: Some(&self.givers),
-            ..self.scope(self.observed)
-        }
+        EvalScope { givers: Some(&self.givers), ..self.scope(self.observed) }
     }
 
     /// It only has a verdict if nothing that happens in the run can change that.
@@ -119,10 +116,7 @@ impl PlanBuilder<'_> {
         if let Value::Unknown(why) = &value {
             let help =
                 "use a value that is the same for all hosts, or let a step print it with `gives`";
-            return refuse(
-                format!("the later run needs one value here, but {why}"),
-                help,
-            );
+            return refuse(format!("the later run needs one value here, but {why}"), help);
         }
         let written = as_written(&value);
         if has_url_password(&written) || value.text().is_some_and(|text| is_secret(&scope, &text)) {
@@ -139,9 +133,7 @@ fn as_written(value: &Value) -> Json {
         Value::List(items) => items.iter().map(as_written).collect(),
         Value::Map(entries) => {
             let entries = entries.iter();
-            entries
-                .map(|(name, value)| (name.clone(), as_written(value)))
-                .collect()
+            entries.map(|(name, value)| (name.clone(), as_written(value))).collect()
         }
         other => other.text().into(),
     }
@@ -150,9 +142,9 @@ fn as_written(value: &Value) -> Json {
 fn check_value(then: &ThenRun, name: &Node<String>, value: &Json) -> PlanResult<()> {
     let mut parameters = then.runbook.settable_parameters().into_iter();
     match parameters.find(|parameter| parameter.name == *name) {
-        Some(parameter) if read_value(&name.value, value, &parameter.ty).is_none() => Err(
-            SpannedError::from(bad_value(parameter, value, "its `then run` line")),
-        ),
+        Some(parameter) if read_value(&name.value, value, &parameter.ty).is_none() => {
+            Err(SpannedError::from(bad_value(parameter, value, "its `then run` line")))
+        }
         _ => Ok(()),
     }
 }
@@ -160,10 +152,7 @@ fn check_value(then: &ThenRun, name: &Node<String>, value: &Json) -> PlanResult<
 fn always_asks(items: &[Item]) -> bool {
     items.iter().any(|item| match item {
         Item::Confirm { .. } => true,
-        Item::Block {
-            kind: BlockKind::When(_),
-            ..
-        } => false,
+        Item::Block { kind: BlockKind::When(_), .. } => false,
         other => always_asks(other.children()),
     })
 }

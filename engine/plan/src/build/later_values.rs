@@ -14,9 +14,7 @@ impl PlanBuilder<'_> {
         if guard.readings().next().is_none() {
             return false;
         }
-        let reads_hosts = guard
-            .readings()
-            .any(|reading| !matches!(reading, Reading::Key(_)));
+        let reads_hosts = guard.readings().any(|reading| !matches!(reading, Reading::Key(_)));
         let may_write = |planned: &PlannedAction| {
             let writes_keys = planned.action.resources().any(|resource| {
                 matches!(resource, Resource::Keys { .. } | Resource::DataDir { .. })
@@ -26,10 +24,7 @@ impl PlanBuilder<'_> {
                 || (planned.may_change() && (reads_hosts || writes_keys))
         };
         let waits = |planned: &PlannedGuard| {
-            let is_own = matches!(
-                planned.guard,
-                Guard::Condition { .. } | Guard::Succeeds { .. }
-            );
+            let is_own = matches!(planned.guard, Guard::Condition { .. } | Guard::Succeeds { .. });
             planned.within_ms.is_some() && (is_own || reads_hosts)
         };
         self.items.iter().any(|item| match item {

@@ -34,10 +34,7 @@ pub(super) fn refuse_dropped_work(step: &Step, hosts: &[HostName]) -> PlanResult
     };
     let names = join_names(hosts);
     refuse(
-        format!(
-            "`--limit` leaves out {names}, so the run would skip `{}`",
-            call.verb.as_str()
-        ),
+        format!("`--limit` leaves out {names}, so the run would skip `{}`", call.verb.as_str()),
         format!("omit `--limit`, or add {names} to it"),
     )
     .map_err(|problem| problem.at(call.span))
@@ -89,11 +86,7 @@ impl PlanBuilder<'_> {
         if self.kept_from_joining.is_empty() || hosts.is_empty() || !step.when.is_empty() {
             return Ok(());
         }
-        let Some(call) = step
-            .calls
-            .iter()
-            .find(|call| call.verb == Verb::RemoveMember)
-        else {
+        let Some(call) = step.calls.iter().find(|call| call.verb == Verb::RemoveMember) else {
             return Ok(());
         };
         if let Some(leaving) = call.arguments.get("of")

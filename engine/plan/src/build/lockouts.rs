@@ -36,9 +36,7 @@ impl PlanBuilder<'_> {
         let view = self.members_view();
         for resource in planned.action.resources() {
             let is_data = resource.changes_data_file()
-                || resource
-                    .replaced_path()
-                    .is_some_and(|path| self.is_link_to_data(host, path));
+                || resource.replaced_path().is_some_and(|path| self.is_link_to_data(host, path));
             if is_data
                 && let Some(installation) = view.installation_on_host(host)
                 && let Some(file) = installation.dependency_on(resource)
@@ -98,9 +96,7 @@ impl PlanBuilder<'_> {
             if let Action::Tree { path: top, .. } = &planned.action {
                 let facts = self.observed.facts(host).into_iter();
                 let within = facts.flat_map(|facts| paths_within(&facts.files, top));
-                changed
-                    .unchecked
-                    .extend(within.map(|path| (path, planned.place)));
+                changed.unchecked.extend(within.map(|path| (path, planned.place)));
             }
             for resource in planned.action.resources() {
                 if let Resource::File { path, .. } = resource {

@@ -59,9 +59,8 @@ fn announce_unread_disks(plan: &mut Plan, pods: &[HostName], discards: bool) {
         several => format!("the disks of {} are", join_names(several)),
     };
     if discards {
-        plan.warnings.push(format!(
-            "{disks} discarded unread, because of `--override {DISCARD_DATA}`"
-        ));
+        plan.warnings
+            .push(format!("{disks} discarded unread, because of `--override {DISCARD_DATA}`"));
     } else {
         plan.details.push(format!(
             "{disks} only compared during the run, which refuses to lose more than this plan shows"
@@ -98,16 +97,10 @@ fn open_access(stake: &Stake, view: &View) -> Option<OpenAccess> {
     if stays_enabled {
         return None;
     }
-    if stake
-        .counted_copies(view)
-        .iter()
-        .any(|copy| is_enabled(copy) == Some(true))
-    {
+    if stake.counted_copies(view).iter().any(|copy| is_enabled(copy) == Some(true)) {
         return Some(OpenAccess::WasEnabled);
     }
-    let is_known = view
-        .held_copies()
-        .any(|copy| !copy.is_blank() && is_enabled(&copy).is_some());
+    let is_known = view.held_copies().any(|copy| !copy.is_blank() && is_enabled(&copy).is_some());
     let logs_in = view.specs.values().any(|spec| spec.username.is_some());
     (logs_in && !is_known).then_some(OpenAccess::InventoryLogsIn)
 }
@@ -145,18 +138,13 @@ fn warnings(gaps: &[Gap], view: &View) -> Vec<String> {
 }
 
 fn losses(plan: &Plan, stake: &Stake, gaps: &[Gap], view: &View, discards: bool) -> Vec<Loss> {
-    let mut reasons = plan
-        .requires
-        .iter()
-        .filter(|guard| guard.is_reason_for_loss());
+    let mut reasons = plan.requires.iter().filter(|guard| guard.is_reason_for_loss());
     let is_over_live = stake.is_chosen() && reasons.any(|guard| guard.overridden.is_some());
     // A survivor that is down gets no more writes, so whoever chooses it gives them up.
     let is_survivor_down = matches!(&stake.kept, Kept::Survivor { host, .. } if view.cluster.members.get(host).is_some_and(MemberProbe::is_down));
     let keeps_late_writes = stake.keeps_late_writes(plan) && !is_survivor_down;
     let loss = |host: &HostName| {
-        let gap = gaps
-            .iter()
-            .find(|gap| gap.needs_consent && gap.host.as_ref() == Some(host));
+        let gap = gaps.iter().find(|gap| gap.needs_consent && gap.host.as_ref() == Some(host));
         // What other members have may change, so the executor compares with them again.
         let is_fixed =
             !matches!(stake.kept, Kept::Others | Kept::Elected) && stake.hosts.contains(host);

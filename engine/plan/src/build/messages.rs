@@ -30,11 +30,7 @@ pub(super) struct PlannedLine {
 
 impl PlannedLine {
     pub(super) const fn new(call: &Call, actions: &[PlannedAction], changes: Vec<Subject>) -> Self {
-        Self {
-            place: call.span,
-            actions: actions.len(),
-            changes,
-        }
+        Self { place: call.span, actions: actions.len(), changes }
     }
 }
 
@@ -103,23 +99,17 @@ fn late_script(
         parts.push(match (part, term) {
             (_, Some(term)) => MessagePart::Read { term },
             (TextPart::Expr(value), None) if is_given(value) => MessagePart::Given {
-                variable: inputs
-                    .next()
-                    .map(|i| i.variable.clone())
-                    .unwrap_or_default(),
+                variable: inputs.next().map(|i| i.variable.clone()).unwrap_or_default(),
             },
-            (TextPart::Expr(value), None) => MessagePart::Text {
-                text: eval(scope, value)?.text().unwrap_or_default(),
-            },
-            (TextPart::Literal(text), None) => MessagePart::Text {
-                text: unquoted(text, at == 0, at + 1 == written.len()),
-            },
+            (TextPart::Expr(value), None) => {
+                MessagePart::Text { text: eval(scope, value)?.text().unwrap_or_default() }
+            }
+            (TextPart::Literal(text), None) => {
+                MessagePart::Text { text: unquoted(text, at == 0, at + 1 == written.len()) }
+            }
         });
     }
-    script.late.message = Some(LateMessage {
-        parts,
-        is_after_work: false,
-    });
+    script.late.message = Some(LateMessage { parts, is_after_work: false });
     Ok(Some(script))
 }
 
@@ -171,13 +161,7 @@ pub(super) fn choose_moments(
     for (at, line) in lines.iter().enumerate() {
         let own = &mut actions[first_action..first_action + line.actions];
         first_action += line.actions;
-        let [
-            PlannedAction {
-                action: Action::Shell { late, .. },
-                ..
-            },
-        ] = own
-        else {
+        let [PlannedAction { action: Action::Shell { late, .. }, .. }] = own else {
             continue;
         };
         let Some(message) = &mut late.message else {

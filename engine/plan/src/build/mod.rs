@@ -84,19 +84,10 @@ pub fn plan(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Vec<Pla
     let mut observed = view.clone();
     pods::add_own_paths(&mut observed, prepared.needs(), prepared.request.run);
     for member in prepared.members() {
-        observed
-            .specs
-            .entry(member.host.clone())
-            .or_insert_with(|| member.clone());
+        observed.specs.entry(member.host.clone()).or_insert_with(|| member.clone());
     }
-    if walk::all_steps(prepared.request.checked)
-        .iter()
-        .any(|step| step.is_here())
-    {
-        observed
-            .hosts
-            .entry(HostName::here())
-            .or_insert_with(|| Ok(Default::default()));
+    if walk::all_steps(prepared.request.checked).iter().any(|step| step.is_here()) {
+        observed.hosts.entry(HostName::here()).or_insert_with(|| Ok(Default::default()));
     }
     if prepared.members.is_empty() {
         let plan = plan_for_hosts(prepared, &observed)?;
@@ -110,11 +101,8 @@ pub fn plan(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Vec<Pla
 /// A runbook that isn't about etcd only gets the members if it has to watch them.
 fn plan_for_hosts(prepared: &PreparedRequest<'_>, observed: &View) -> Result<Plan, Vec<PlanError>> {
     if !prepared.members().is_empty() {
-        let hosts_only = View {
-            specs: BTreeMap::new(),
-            cluster: Default::default(),
-            ..observed.clone()
-        };
+        let hosts_only =
+            View { specs: BTreeMap::new(), cluster: Default::default(), ..observed.clone() };
         if let (mut plan, false) = plan_on(prepared, &hosts_only, observed)? {
             let is_member = |host| observed.specs.contains_key(host);
             if !plan.hosts_with_concerned_etcd(observed).any(is_member) {
@@ -149,11 +137,7 @@ fn plan_on(
         if is_incomplete && !is_too_large {
             return Ok(None);
         }
-        Ok(Some((
-            plan?,
-            builder.pacing.needs_members,
-            builder.foresight,
-        )))
+        Ok(Some((plan?, builder.pacing.needs_members, builder.foresight)))
     };
     let mut is_complete = false;
     let plan = loop {
@@ -202,10 +186,7 @@ pub fn evaluate_guards(
 }
 
 fn errors(prepared: &PreparedRequest<'_>, problems: Vec<SpannedError>) -> Vec<PlanError> {
-    problems
-        .into_iter()
-        .map(|p| PlanError::new(p, prepared.request.checked))
-        .collect()
+    problems.into_iter().map(|p| PlanError::new(p, prepared.request.checked)).collect()
 }
 
 /// What is known and decided at this point of the runbook.
@@ -293,13 +274,7 @@ impl<'a> PlanBuilder<'a> {
         // Called runbooks get their values when they begin. These are for hooks, tests and failures.
         let is_other = |name: &str| !is_own(name) && !runbook.depends_on_loop(name);
         let ignored = &mut Vec::new();
-        warnings.extend(targets::resolve_some(
-            runbook,
-            is_other,
-            &scope,
-            &mut values,
-            ignored,
-        ));
+        warnings.extend(targets::resolve_some(runbook, is_other, &scope, &mut values, ignored));
         eval_lets(request, is_other, &scope, &mut values, ignored);
         Ok(Self {
             prepared,
@@ -368,17 +343,9 @@ impl<'a> PlanBuilder<'a> {
             Some(SizeRemark::Unchanged(text)) => self.explain(text),
             None => {}
         }
-        let mut warnings = warnings::collect(
-            self.prepared,
-            self.observed,
-            &self.prediction.view,
-            &self.values,
-        );
-        warnings.extend(warnings::settings(
-            self.observed,
-            &self.items,
-            &self.hazards,
-        ));
+        let mut warnings =
+            warnings::collect(self.prepared, self.observed, &self.prediction.view, &self.values);
+        warnings.extend(warnings::settings(self.observed, &self.items, &self.hazards));
         let needs_root = |planned: &PlannedGuard| matches!(planned.guard, Guard::RunsAsRoot { .. });
         if !requires.iter().any(needs_root) {
             warnings.extend(warnings::services_without_root(self.observed, &self.items));
@@ -523,9 +490,7 @@ impl<'a> PlanBuilder<'a> {
             return None;
         };
         let mut parameters = self.prepared.request.checked.parameters().iter();
-        parameters
-            .any(|parameter| parameter.name.value == *name)
-            .then_some(name)
+        parameters.any(|parameter| parameter.name.value == *name).then_some(name)
     }
 
     fn plan_items(&mut self, items: &[Item]) -> PlanResult<()> {
@@ -579,10 +544,7 @@ impl<'a> PlanBuilder<'a> {
         // A failure can come at any point, so its steps can't count on what the others do.
         let after_run = std::mem::replace(&mut self.prediction, Prediction::new(self.observed));
         self.is_beside_work = true;
-        let steps = runbook
-            .failure_steps()
-            .iter()
-            .map(|step| self.plan_step(step));
+        let steps = runbook.failure_steps().iter().map(|step| self.plan_step(step));
         self.failure_steps = steps.collect::<PlanResult<_>>()?;
         self.prediction = after_run;
         Ok(())
@@ -607,11 +569,8 @@ impl<'a> PlanBuilder<'a> {
         self.defer_program_guards(requires);
         // On a blank host, such a guard only fails because the error has prevented the installation.
         let mut hosts = self.observed.specs.keys();
-        let has_blank = hosts.any(|host| {
-            self.observed
-                .installation(host)
-                .is_some_and(|found| found.is_blank())
-        });
+        let has_blank = hosts
+            .any(|host| self.observed.installation(host).is_some_and(|found| found.is_blank()));
         let sets_up = has_blank && walk::uses(self.prepared.request.checked, Verb::Install);
         let is_own_reason =
             |g: &PlannedGuard| g.refuses() && !(sets_up && later_programs::is_about_programs(g));
@@ -639,19 +598,15 @@ impl<'a> PlanBuilder<'a> {
     fn confirm_hostless_removals(&mut self) {
         let work = self.earlier_steps().flat_map(|step| &step.work);
         let removed =
-            work.flat_map(|work| &work.actions)
-                .filter_map(|planned| match &planned.action {
-                    Action::ChangeCluster {
-                        change:
-                            ClusterChange::RemoveMember {
-                                name, peer_urls, ..
-                            },
-                        ..
-                    } if HostName::new(name).is_hostless() => {
-                        Some(format!("{name} at {}", peer_urls.join(",").escape_debug()))
-                    }
-                    _ => None,
-                });
+            work.flat_map(|work| &work.actions).filter_map(|planned| match &planned.action {
+                Action::ChangeCluster {
+                    change: ClusterChange::RemoveMember { name, peer_urls, .. },
+                    ..
+                } if HostName::new(name).is_hostless() => {
+                    Some(format!("{name} at {}", peer_urls.join(",").escape_debug()))
+                }
+                _ => None,
+            });
         let removed: Vec<_> = removed.collect();
         let prompt = match removed.as_slice() {
             [] => return,

@@ -91,17 +91,12 @@ impl PlanBuilder<'_> {
         for work in &planned.work {
             let host = &work.host;
             let starts_again = self.pacing.stopped_with.get(host).is_some_and(|service| {
-                let mut states = work
-                    .actions
-                    .iter()
-                    .filter_map(|one| one.action.service_state());
+                let mut states = work.actions.iter().filter_map(|one| one.action.service_state());
                 states.any(|(name, state)| name == service && state != ServiceState::Stopped)
             });
             let reach = match exposure.dependencies.get(host) {
                 Some(found) if found.reach == Reach::Stops => {
-                    self.pacing
-                        .stopped_with
-                        .insert(host.clone(), found.name.clone());
+                    self.pacing.stopped_with.insert(host.clone(), found.name.clone());
                     self.predict_member(host, ServiceState::Stopped);
                     found.reach
                 }
@@ -143,12 +138,8 @@ impl PlanBuilder<'_> {
         exposure: &Exposure,
         quorum: Quorum,
     ) -> PlanResult<()> {
-        let spare = quorum
-            .can_lose()
-            .saturating_sub(self.pacing.stopped_by_programs.len());
-        self.pacing
-            .stopped_by_programs
-            .extend(exposure.left_stopped.iter().cloned());
+        let spare = quorum.can_lose().saturating_sub(self.pacing.stopped_by_programs.len());
+        self.pacing.stopped_by_programs.extend(exposure.left_stopped.iter().cloned());
         let at_once = match planned.strategy {
             Strategy::Parallel => exposure.hosts.len(),
             Strategy::Rolling { batch } => batch.min(exposure.hosts.len()),
@@ -157,10 +148,7 @@ impl PlanBuilder<'_> {
         let is_too_many = at_once > spare.max(1);
         let is_likely = exposure.is_likely();
         let is_allowed = exposure.stop.is_some() && self.quorum_override().is_some();
-        let (number, hosts) = (
-            self.shown_number(planned.number),
-            join_names(&exposure.hosts),
-        );
+        let (number, hosts) = (self.shown_number(planned.number), join_names(&exposure.hosts));
         // After a failure, a message mustn't wait for the cluster.
         let is_urgent = self.is_beside_work && exposure.stop.is_none();
         if !is_urgent && !quorum.holds() {
@@ -214,13 +202,9 @@ impl PlanBuilder<'_> {
             !exposure.left_stopped.is_empty() && (exposure.hosts.len() == 1 || is_allowed);
         self.pacing.has_outage_by_programs =
             stays_down && is_allowed && exposure.left_stopped.len() > spare;
-        let stops = exposure
-            .dependency()
-            .is_some_and(|one| one.reach == Reach::Stops);
+        let stops = exposure.dependency().is_some_and(|one| one.reach == Reach::Stops);
         if !stays_down && !stops {
-            self.pacing
-                .stopped_by_programs
-                .retain(|host| !exposure.hosts.contains(host));
+            self.pacing.stopped_by_programs.retain(|host| !exposure.hosts.contains(host));
             self.ensure_members_return(planned, exposure);
         }
         Ok(())
@@ -246,9 +230,7 @@ impl PlanBuilder<'_> {
             (None, None) => format!("its shell command may stop them; {IF_HARMLESS}"),
         };
         let number = self.shown_number(planned.number);
-        self.explain(format!(
-            "step {number} works on the members in turn, because {why}"
-        ));
+        self.explain(format!("step {number} works on the members in turn, because {why}"));
     }
 
     /// The members' state by now. A runbook that names no member doesn't change it.
@@ -262,9 +244,7 @@ impl PlanBuilder<'_> {
     fn require_spare_member(&mut self, planned: &mut PlanStep, exposure: &Exposure, stop: &str) {
         let view = self.members_view();
         let is_written = |g: &PlannedGuard| {
-            g.implied()
-                .iter()
-                .any(|(guard, _)| matches!(guard, Guard::QuorumSafe { .. }))
+            g.implied().iter().any(|(guard, _)| matches!(guard, Guard::QuorumSafe { .. }))
         };
         if planned.strategy == Strategy::RollingQuorumSafe
             || planned.requires.iter().any(is_written)
@@ -333,11 +313,7 @@ impl PlanBuilder<'_> {
             within_ms: Some(within_ms),
             ..self.implied_guard(guard, place)
         };
-        let run = if is_stop_likely {
-            self.prepared.request.run
-        } else {
-            ""
-        };
+        let run = if is_stop_likely { self.prepared.request.run } else { "" };
         let programs = hosts.iter().filter_map(|host| {
             let installation = self.members_view().installation_on_host(host)?;
             let env = [
@@ -347,9 +323,7 @@ impl PlanBuilder<'_> {
             ];
             let program = Program {
                 script: NOTHING_PENDING_SCRIPT.to_owned(),
-                env: env
-                    .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                    .into(),
+                env: env.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             };
             Some((host.clone(), program))
         });

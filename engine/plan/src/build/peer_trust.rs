@@ -54,9 +54,7 @@ impl PlanBuilder<'_> {
         if !found.is_empty() {
             let before = PredictedTrust::new(self.observed).refusals(self.observed);
             found.retain(|new| {
-                before
-                    .iter()
-                    .all(|old| (&old.verifier, &old.owner) != (&new.verifier, &new.owner))
+                before.iter().all(|old| (&old.verifier, &old.owner) != (&new.verifier, &new.owner))
             });
         }
         found
@@ -71,10 +69,7 @@ fn hazard(found: &Distrust, when: &str) -> Hazard {
     };
     Hazard {
         host: found.owner.clone(),
-        what: format!(
-            "{when}, `{}` would refuse it: {}",
-            found.verifier, found.why
-        ),
+        what: format!("{when}, `{}` would refuse it: {}", found.verifier, found.why),
         help: help.to_owned(),
         command: None,
     }

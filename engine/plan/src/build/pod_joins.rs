@@ -28,19 +28,13 @@ pub(super) fn choose_methods(plan: &mut Plan, view: &View) {
 }
 
 fn choose(actions: &mut [PlannedAction], pod: &PodFacts, keeps_learners: bool) {
-    let Some(start) = actions
-        .iter()
-        .position(|planned| planned.action.join_method().is_some())
+    let Some(start) = actions.iter().position(|planned| planned.action.join_method().is_some())
     else {
         return;
     };
     if pod.is_ephemeral {
         if let Some(addition) = actions[..start].iter().position(adds_member) {
-            set_method(
-                &mut actions[start],
-                JoinMethod::InOwnPod,
-                "running, without data",
-            );
+            set_method(&mut actions[start], JoinMethod::InOwnPod, "running, without data");
             actions[addition..=start].rotate_left(1);
         }
     } else if pod.is_scripted && !keeps_learners && actions[start..].iter().any(promotes_member) {
@@ -51,31 +45,19 @@ fn choose(actions: &mut [PlannedAction], pod: &PodFacts, keeps_learners: bool) {
 }
 
 fn set_method(planned: &mut PlannedAction, method: JoinMethod, new_state: &str) {
-    if let Action::Pod {
-        join: Some(join), ..
-    } = &mut planned.action
-    {
+    if let Action::Pod { join: Some(join), .. } = &mut planned.action {
         join.method = method;
         planned.change = changes(format!("stopped -> {new_state}"));
     }
 }
 
 const fn adds_member(planned: &PlannedAction) -> bool {
-    matches!(
-        planned.action,
-        Action::ChangeCluster {
-            change: ClusterChange::AddMember { .. },
-            ..
-        }
-    )
+    matches!(planned.action, Action::ChangeCluster { change: ClusterChange::AddMember { .. }, .. })
 }
 
 const fn promotes_member(planned: &PlannedAction) -> bool {
     matches!(
         planned.action,
-        Action::ChangeCluster {
-            change: ClusterChange::PromoteMember { .. },
-            ..
-        }
+        Action::ChangeCluster { change: ClusterChange::PromoteMember { .. }, .. }
     )
 }

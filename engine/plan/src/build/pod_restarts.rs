@@ -25,9 +25,7 @@ pub(super) fn check(plan: &Plan, view: &View) -> Result<Vec<String>, Hazard> {
 /// A member without a PVC can only be stopped to be replaced from the others.
 fn check_ephemeral_pods(plan: &Plan, view: &View) -> Result<Vec<String>, Hazard> {
     let is_replacement = !restores(plan)
-        && plan
-            .actions()
-            .any(|planned| planned.action.join_method() == Some(JoinMethod::InOwnPod));
+        && plan.actions().any(|planned| planned.action.join_method() == Some(JoinMethod::InOwnPod));
     let mut warnings = Vec::new();
     for (host, state) in plan.steps().flat_map(changed_pods) {
         if state == ServiceState::Running || view.pod(host).is_none_or(|pod| !pod.is_ephemeral) {
@@ -41,9 +39,7 @@ fn check_ephemeral_pods(plan: &Plan, view: &View) -> Result<Vec<String>, Hazard>
                 command: None,
             });
         }
-        warnings.push(format!(
-            "{host} has no PVC: its old data is deleted with its pod, unread"
-        ));
+        warnings.push(format!("{host} has no PVC: its old data is deleted with its pod, unread"));
     }
     Ok(warnings)
 }
@@ -96,6 +92,5 @@ fn follow_batch<'a>(
 }
 
 fn restores(plan: &Plan) -> bool {
-    plan.actions()
-        .any(|planned| matches!(planned.action, Action::RestoreDataDir { .. }))
+    plan.actions().any(|planned| matches!(planned.action, Action::RestoreDataDir { .. }))
 }

@@ -18,18 +18,12 @@ use crate::targets::join_names;
 /// A plan can't look at a claim, but no path that is named after a new run exists there.
 pub(super) fn add_own_paths(view: &mut View, needs: &Needs, run: &str) {
     for (host, request) in &needs.hosts {
-        let facts = view
-            .hosts
-            .get_mut(host)
-            .and_then(|facts| facts.as_mut().ok());
+        let facts = view.hosts.get_mut(host).and_then(|facts| facts.as_mut().ok());
         let Some(facts) = facts.filter(|facts| facts.pod.is_some()) else {
             continue;
         };
         let files = request.files.iter().map(|file| &file.path);
-        for path in files
-            .chain(&request.unread_files)
-            .filter(|path| path.contains(run))
-        {
+        for path in files.chain(&request.unread_files).filter(|path| path.contains(run)) {
             facts.files.entry(path.clone()).or_default();
         }
         for path in request.dirs.iter().filter(|path| path.contains(run)) {
@@ -79,8 +73,7 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
             "the run keeps the chart's `preStop` hook from removing members, and {notes}"
         ));
     } else if found.any(|pod| pod.is_scripted) {
-        plan.details
-            .push(format!("the run {notes}, if they have these files"));
+        plan.details.push(format!("the run {notes}, if they have these files"));
     }
     plan.warnings.extend(own_recovery_warning(plan, view));
     let left = left_stopped(plan);
@@ -109,15 +102,10 @@ fn check_restarts(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
         Ok(warnings) => plan.warnings.extend(warnings),
         Err(hazard) => {
             let members = vec![hazard.host.clone()];
-            let guard = implied_guard(
-                Guard::SafeToRestart { members },
-                view,
-                Place::default(),
-                overrides,
-            );
+            let guard =
+                implied_guard(Guard::SafeToRestart { members }, view, Place::default(), overrides);
             let verdict = Hazard::verdict(&[hazard]).map(PlannedVerdict::observed);
-            plan.requires
-                .extend(verdict.map(|verdict| PlannedGuard { verdict, ..guard }));
+            plan.requires.extend(verdict.map(|verdict| PlannedGuard { verdict, ..guard }));
         }
     }
 }
@@ -135,9 +123,7 @@ pub(super) fn changed_pods(step: &PlanStep) -> impl Iterator<Item = (&HostName, 
 
 fn left_stopped(plan: &Plan) -> Vec<HostName> {
     let last: BTreeMap<_, _> = plan.steps().flat_map(changed_pods).collect();
-    let stopped = last
-        .into_iter()
-        .filter(|(_, state)| *state == ServiceState::Stopped);
+    let stopped = last.into_iter().filter(|(_, state)| *state == ServiceState::Stopped);
     stopped.map(|(host, _)| host.clone()).collect()
 }
 
@@ -146,9 +132,7 @@ fn ask_for_hooks(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Stri
     let with_hooks = |step: &PlanStep| -> Vec<HostName> {
         let stops = changed_pods(step).filter(|(_, state)| *state != ServiceState::Running);
         let hosts = stops.map(|(host, _)| host.clone());
-        hosts
-            .filter(|host| view.pod(host).is_some_and(|pod| pod.has_stop_hook))
-            .collect()
+        hosts.filter(|host| view.pod(host).is_some_and(|pod| pod.has_stop_hook)).collect()
     };
     let members: BTreeSet<_> = plan.steps().flat_map(with_hooks).collect();
     let runs_hook =
@@ -160,6 +144,5 @@ fn ask_for_hooks(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Stri
     plan.items.insert(first, PlanItem::Irreversible { prompt });
     let members = members.into_iter().collect();
     let guard = Guard::NoStopHook { members };
-    plan.requires
-        .push(implied_guard(guard, view, Place::default(), overrides));
+    plan.requires.push(implied_guard(guard, view, Place::default(), overrides));
 }

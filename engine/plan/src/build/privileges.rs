@@ -69,10 +69,9 @@ fn denied(action: &Action, earlier: &[&Action], facts: &HostFacts) -> Option<Str
         Action::Directory { path, access } if !facts.dirs.get(path)?.exists => {
             given_away(path, access, facts)
         }
-        Action::WriteFile { path, access, .. }
-        | Action::Upload {
-            dest: path, access, ..
-        } => given_away(path, access, facts),
+        Action::WriteFile { path, access, .. } | Action::Upload { dest: path, access, .. } => {
+            given_away(path, access, facts)
+        }
         _ => None,
     })
 }
@@ -91,9 +90,7 @@ fn unmet(precondition: &Precondition, facts: &HostFacts) -> Option<String> {
             (is_missing && facts.unwritable.contains(path)).then(|| format!("create {path}"))
         }
         Precondition::User { name } => Some(format!("create the user {name}")),
-        Precondition::Systemd => facts
-            .units_need_root
-            .then(|| "change systemd's units".to_owned()),
+        Precondition::Systemd => facts.units_need_root.then(|| "change systemd's units".to_owned()),
         Precondition::Room { .. }
         | Precondition::Movable { .. }
         | Precondition::NoData { .. }
@@ -123,10 +120,7 @@ mod tests {
         Action::WriteFile {
             path: path.to_owned(),
             content: "text".into(),
-            access: Access {
-                owner: owner.map(str::to_owned),
-                ..Access::default()
-            },
+            access: Access { owner: owner.map(str::to_owned), ..Access::default() },
         }
     }
 
@@ -138,18 +132,13 @@ mod tests {
             dirs: [("/srv/new".to_owned(), DirFacts::default())].into(),
             ..HostFacts::default()
         };
-        let directory = Action::Directory {
-            path: "/srv/new".to_owned(),
-            access: Access::default(),
-        };
+        let directory =
+            Action::Directory { path: "/srv/new".to_owned(), access: Access::default() };
         for (action, expected) in [
             (write("/etc/motd", None), Some("write /etc/motd")),
             (write("/etc/etcd/a", None), None),
             (write("/etc/etcd/a", Some("ops")), None),
-            (
-                write("/etc/etcd/a", Some("etcd")),
-                Some("give /etc/etcd/a to `etcd`"),
-            ),
+            (write("/etc/etcd/a", Some("etcd")), Some("give /etc/etcd/a to `etcd`")),
             (directory, Some("create /srv/new")),
             (Action::DaemonReload, None),
         ] {

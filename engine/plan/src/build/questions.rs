@@ -24,11 +24,7 @@ impl PlanBuilder<'_> {
         );
         let position = preparation.unwrap_or(position);
         let written = prompt.clone();
-        let prompt = if earlier.is_some() {
-            self.with_its_time(prompt)
-        } else {
-            prompt
-        };
+        let prompt = if earlier.is_some() { self.with_its_time(prompt) } else { prompt };
         if self.calls.first_step.is_none() {
             self.items.insert(position, PlanItem::Confirm { prompt });
             return;
@@ -58,10 +54,7 @@ impl PlanBuilder<'_> {
             return prompt;
         };
         let number = shown_number(self.earlier_steps(), step.number);
-        format!(
-            "{prompt} This happens later in the run, after step {number} ({}).",
-            step.title
-        )
+        format!("{prompt} This happens later in the run, after step {number} ({}).", step.title)
     }
 
     /// Whether the question is about its runbook as a whole. One that an author has put after a step
@@ -74,11 +67,7 @@ impl PlanBuilder<'_> {
             actions.any(|planned| planned.action.service_state().is_some())
         };
         let mut own = self.earlier_steps().filter(|step| self.is_own_step(step));
-        if self.is_shipped(line) {
-            !own.any(controls_service)
-        } else {
-            own.next().is_none()
-        }
+        if self.is_shipped(line) { !own.any(controls_service) } else { own.next().is_none() }
     }
 
     /// Whether the step belongs to the current runbook, or to one that it has called.
@@ -98,14 +87,8 @@ impl PlanBuilder<'_> {
             _ => false,
         })?;
         let commits = |item: &PlanItem| {
-            matches!(
-                item,
-                PlanItem::Irreversible { .. } | PlanItem::OutageBegins { .. }
-            )
+            matches!(item, PlanItem::Irreversible { .. } | PlanItem::OutageBegins { .. })
         };
-        self.items[..change]
-            .iter()
-            .position(commits)
-            .or(Some(change))
+        self.items[..change].iter().position(commits).or(Some(change))
     }
 }

@@ -93,8 +93,7 @@ impl PlanBuilder<'_> {
                 ));
             }
             let parent = written.as_deref().map(paths::parent);
-            work.actions
-                .extend(parent.and_then(|dir| self.create_again(host, dir)));
+            work.actions.extend(parent.and_then(|dir| self.create_again(host, dir)));
 
             let was_unchanged =
                 matches!(draft.change, Change::None { .. }) && draft.action.is_on_host();
@@ -103,8 +102,7 @@ impl PlanBuilder<'_> {
             }
             work.actions.push(draft);
             if was_unchanged {
-                work.actions
-                    .extend(written.as_deref().and_then(reload_after));
+                work.actions.extend(written.as_deref().and_then(reload_after));
             }
         }
     }
@@ -118,11 +116,8 @@ impl PlanBuilder<'_> {
             return None;
         }
         let named = |name: &String| (!name.is_empty()).then(|| name.clone());
-        let access = Access {
-            mode: found.mode,
-            owner: named(&found.owner),
-            group: named(&found.group),
-        };
+        let access =
+            Access { mode: found.mode, owner: named(&found.owner), group: named(&found.group) };
         Some(ActionDraft {
             change: depends_on_reinstall(),
             ..host_files::create_directory(facts, dir, access)
@@ -131,7 +126,5 @@ impl PlanBuilder<'_> {
 }
 
 fn depends_on_reinstall() -> Change {
-    Change::Unknown {
-        why: "a shell command may have reinstalled the host".to_owned(),
-    }
+    Change::Unknown { why: "a shell command may have reinstalled the host".to_owned() }
 }

@@ -83,9 +83,7 @@ fn progress_since_restore(view: &View, tests_writes: bool) -> Option<(&DataDirOr
             && database.writes().iter().all(|w| w.revision <= Some(then))
     };
     let serving = view.cluster.serving();
-    let mut copies: Vec<_> = serving
-        .filter_map(|(host, _)| view.held_data(host))
-        .collect();
+    let mut copies: Vec<_> = serving.filter_map(|(host, _)| view.held_data(host)).collect();
     copies.retain(|copy| copy.database.last_writes.is_some());
 
     // A plan can't read the disks of pods, so only the number of revisions tells.

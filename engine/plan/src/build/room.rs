@@ -63,10 +63,7 @@ impl PlanBuilder<'_> {
         };
         let old = apply(&change, &room.mount, rooms);
         if old == OldContent::SetAside {
-            self.pacing
-                .forecast
-                .without_undo_copies
-                .insert(host.clone());
+            self.pacing.forecast.without_undo_copies.insert(host.clone());
         }
         let is_worth_saying =
             matches!(verb, Verb::File | Verb::Directory) || old == OldContent::SetAside;
@@ -87,21 +84,10 @@ impl PlanBuilder<'_> {
 
 /// None if the action changes no content.
 fn file_change<'a>(action: &'a Action, facts: &HostFacts) -> Option<FileChange<'a>> {
-    let file = |path: &str| {
-        facts
-            .files
-            .get(path)
-            .filter(|file| file.kind == FileKind::File)
-    };
+    let file = |path: &str| facts.files.get(path).filter(|file| file.kind == FileKind::File);
     let size_of = |path: &str| file(path).map_or(0, |file| file.size);
-    let removal = |path, old_size, has_undo| {
-        Some(FileChange {
-            path,
-            old_size,
-            new_size: None,
-            has_undo,
-        })
-    };
+    let removal =
+        |path, old_size, has_undo| Some(FileChange { path, old_size, new_size: None, has_undo });
     let write = |path, size, digest: Option<&String>| {
         let is_same =
             digest.is_some() && file(path).is_some_and(|old| old.sha256.as_ref() == digest);
@@ -113,10 +99,7 @@ fn file_change<'a>(action: &'a Action, facts: &HostFacts) -> Option<FileChange<'
         })
     };
     match action {
-        Action::RemoveFile {
-            path,
-            keeps_nothing,
-        } => removal(path, size_of(path), !keeps_nothing),
+        Action::RemoveFile { path, keeps_nothing } => removal(path, size_of(path), !keeps_nothing),
         Action::RemoveUpload { path } => removal(path, size_of(path), false),
         Action::Tree { path, change } => {
             let size = facts.trees.get(path).map_or(0, |tree| tree.bytes);
@@ -126,17 +109,11 @@ fn file_change<'a>(action: &'a Action, facts: &HostFacts) -> Option<FileChange<'
                 TreeChange::SetAccess(_) | TreeChange::PutBack => None,
             }
         }
-        Action::Upload {
-            dest, size, sha256, ..
-        } => write(dest, size.unwrap_or(0), sha256.as_ref()),
-        Action::CopyBinary {
-            dest, size, sha256, ..
-        } => write(dest, *size, Some(sha256)),
-        Action::CopyOver { source, dest, .. }
-        | Action::CopyFile {
-            path: source,
-            copy: dest,
-        } => {
+        Action::Upload { dest, size, sha256, .. } => {
+            write(dest, size.unwrap_or(0), sha256.as_ref())
+        }
+        Action::CopyBinary { dest, size, sha256, .. } => write(dest, *size, Some(sha256)),
+        Action::CopyOver { source, dest, .. } | Action::CopyFile { path: source, copy: dest } => {
             let digest = file(source).and_then(|file| file.sha256.as_ref());
             write(dest, size_of(source), digest)
         }
@@ -220,10 +197,7 @@ mod tests {
             reserved: 128 * MIB,
             has_etcd: true,
         };
-        Rooms {
-            for_undo_copies,
-            ..Rooms::default()
-        }
+        Rooms { for_undo_copies, ..Rooms::default() }
     }
 
     #[test]
@@ -237,12 +211,7 @@ mod tests {
             (228, "/var", 100 * MIB, Some(MIB), true, SetAside),
             (999, "/var", 100 * MIB, None, false, Deleted),
         ] {
-            let change = FileChange {
-                path: "",
-                old_size,
-                new_size,
-                has_undo,
-            };
+            let change = FileChange { path: "", old_size, new_size, has_undo };
             assert_eq!(
                 apply(&change, mount, &mut rooms(available_mib)),
                 expected,
@@ -253,12 +222,7 @@ mod tests {
 
     #[test]
     fn undo_copies_add_up() {
-        let change = FileChange {
-            path: "",
-            old_size: 100 * MIB,
-            new_size: None,
-            has_undo: true,
-        };
+        let change = FileChange { path: "", old_size: 100 * MIB, new_size: None, has_undo: true };
         let mut rooms = rooms(300);
         assert_eq!(apply(&change, "/srv", &mut rooms), MovedToOtherDisk);
         assert_eq!(apply(&change, "/srv", &mut rooms), SetAside);

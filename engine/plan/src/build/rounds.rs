@@ -41,20 +41,11 @@ impl PlanBuilder<'_> {
             return self.plan_items(items);
         };
         let (quorum, limit_ms) = (self.members_view().quorum(), None);
-        self.pacing.rounds.push(Round {
-            member,
-            limit_ms,
-            expects_return: false,
-        });
+        self.pacing.rounds.push(Round { member, limit_ms, expects_return: false });
         let planned = self.plan_items(items);
         let round = self.pacing.rounds.pop();
         planned?;
-        let Some(Round {
-            member,
-            limit_ms: Some(limit_ms),
-            expects_return,
-        }) = round
-        else {
+        let Some(Round { member, limit_ms: Some(limit_ms), expects_return }) = round else {
             return Ok(());
         };
         let stays_down = !self.may_serve(&member)
@@ -96,9 +87,8 @@ impl PlanBuilder<'_> {
                 .any(|(call, _)| call.verb == Verb::Shell && may_disturb_member(call))
         };
         let programs = planned.work.iter().filter(may_disturb);
-        let (local, remote): (Vec<_>, Vec<_>) = programs
-            .map(|work| work.host.clone())
-            .partition(HostName::is_here);
+        let (local, remote): (Vec<_>, Vec<_>) =
+            programs.map(|work| work.host.clone()).partition(HostName::is_here);
         // The run's last check shows whether such a program has cost the quorum.
         let is_ordinary_work = !self.in_outage && !self.is_beside_work;
         if !local.is_empty() && is_ordinary_work && self.members_view().quorum().holds() {

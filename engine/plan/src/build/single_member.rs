@@ -42,19 +42,13 @@ impl PlanBuilder<'_> {
         planned.role.reacts_to = self.cause_of(&step, &planned)?;
         self.foresee(&step, &planned, follows_program);
         self.note_reinstalls(&planned);
-        let interruption = self
-            .interruption(&planned)
-            .filter(|_| is_spared && !in_outage);
+        let interruption = self.interruption(&planned).filter(|_| is_spared && !in_outage);
         self.tally.add(&planned);
         let planned = PlanItem::Step(Box::new(planned));
         if let Some((verb, happens)) = interruption {
             self.ask_for_outage(verb);
             let reason = format!("the only member {happens}");
-            self.items.extend([
-                PlanItem::OutageBegins { reason },
-                planned,
-                PlanItem::OutageEnds,
-            ]);
+            self.items.extend([PlanItem::OutageBegins { reason }, planned, PlanItem::OutageEnds]);
         } else {
             self.items.push(planned);
         }
@@ -68,10 +62,9 @@ impl PlanBuilder<'_> {
             let member = self.prepared.member(&work.host);
             let mut changes = work.actions.iter().filter(|planned| planned.may_change());
             changes.find_map(|planned| match planned.action {
-                Action::ChangeCluster {
-                    change: ClusterChange::Defragment { .. },
-                    ..
-                } => Some(("Defragment", "is defragmented")),
+                Action::ChangeCluster { change: ClusterChange::Defragment { .. }, .. } => {
+                    Some(("Defragment", "is defragmented"))
+                }
                 _ => stops_service(planned, member).then_some(("Restart", "restarts")),
             })
         })

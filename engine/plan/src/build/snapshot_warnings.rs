@@ -83,9 +83,7 @@ fn skipped_versions(found: &SnapshotFacts, view: &View) -> Option<String> {
     let written = MinorVersion::parse(found.needs_version.as_ref()?).filter(|v| v.1 > 0)?;
     let hosts = view.specs.keys().filter_map(|host| view.facts(host));
     let installed = hosts.filter_map(|facts| facts.tools.iter().find(|tool| tool.name == "etcd"));
-    let newest = installed
-        .filter_map(|etcd| MinorVersion::parse(&etcd.version))
-        .max()?;
+    let newest = installed.filter_map(|etcd| MinorVersion::parse(&etcd.version)).max()?;
     (newest > MinorVersion(written.0, written.1 + 1)).then(|| {
         format!("the snapshot is from etcd {written}, and the hosts have {newest}: etcd doesn't support skipping a minor version")
     })
@@ -107,11 +105,7 @@ pub(super) fn of_run(
             }
         }
         out.extend(other_ca_warning(view, afterwards));
-        out.extend(
-            view.snapshots
-                .values()
-                .filter_map(|found| secrets_warning(found, afterwards)),
-        );
+        out.extend(view.snapshots.values().filter_map(|found| secrets_warning(found, afterwards)));
         out.extend(other_kubernetes_keys(afterwards));
         if view.cluster.is_split() {
             out.push(format!(
@@ -145,11 +139,7 @@ fn source_warnings(found: &SnapshotFacts, view: &View) -> Vec<String> {
             vec![format!("the snapshot is of another cluster: {why}")]
         }
     };
-    if found
-        .source
-        .as_ref()
-        .is_some_and(|source| source.had_v2_keys)
-    {
+    if found.source.as_ref().is_some_and(|source| source.had_v2_keys) {
         out.push(
             "the cluster had keys in its v2 store when the snapshot was taken: the snapshot doesn't hold them".to_owned(),
         );
@@ -175,10 +165,7 @@ pub(super) fn other_encryption_configs(found: &SnapshotFacts, view: &View) -> Ve
 
 /// A host whose API server runs with other keys rejects the restored cluster's tokens and kubelets.
 fn other_kubernetes_keys(view: &View) -> Option<String> {
-    let mut saved = view
-        .snapshots
-        .values()
-        .flat_map(SnapshotFacts::kubernetes_keys);
+    let mut saved = view.snapshots.values().flat_map(SnapshotFacts::kubernetes_keys);
     saved.find_map(|(path, sha256)| {
         let differs = |host: &&HostName| {
             let facts = view.facts(host).filter(|facts| facts.installed_api_server().is_some());
@@ -228,9 +215,7 @@ fn different_data(view: &View) -> Option<String> {
 fn unlisted_data(members: &[MemberSpec], view: &View) -> Option<String> {
     view.cluster.membership()?;
     let hosts = names(members, |spec| {
-        let data = view
-            .facts(&spec.host)
-            .and_then(|f| f.data_dirs.get(&spec.data_dir));
+        let data = view.facts(&spec.host).and_then(|f| f.data_dirs.get(&spec.data_dir));
         data.is_some_and(|dir| dir.has_member) && listed_member(&spec.host, view).is_none()
     })?;
     Some(format!(
@@ -241,15 +226,11 @@ fn unlisted_data(members: &[MemberSpec], view: &View) -> Option<String> {
 /// Up to etcd 3.5, clients can write to a second store, which is in no snapshot.
 fn v2_warning(members: &[MemberSpec], view: &View) -> Option<String> {
     let has_keys = |spec: &MemberSpec| {
-        view.facts(&spec.host)
-            .is_some_and(|facts| facts.has_v2_keys == Some(true))
+        view.facts(&spec.host).is_some_and(|facts| facts.has_v2_keys == Some(true))
     };
     let found = match names(members, has_keys) {
         Some(hosts) => format!("keys were written to the v2 store on {hosts}"),
-        None => format!(
-            "`enable-v2` is set on {}",
-            names(members, |spec| serves_v2(spec, view))?
-        ),
+        None => format!("`enable-v2` is set on {}", names(members, |spec| serves_v2(spec, view))?),
     };
     Some(format!(
         "{found}, but no snapshot holds v2 keys: to keep them, export them through the v2 API, which needs `enable-v2`"
@@ -258,9 +239,7 @@ fn v2_warning(members: &[MemberSpec], view: &View) -> Option<String> {
 
 pub(super) fn serves_v2(spec: &MemberSpec, view: &View) -> bool {
     let running = view.member_process(&spec.host).map(|p| p.settings.clone());
-    let next = view
-        .facts(&spec.host)
-        .map(|facts| next_settings(facts, spec));
+    let next = view.facts(&spec.host).map(|facts| next_settings(facts, spec));
     // With `experimental-enable-v2v3`, the v2 API writes to the v3 store.
     running.into_iter().chain(next).any(|settings| {
         settings.is_on("enable-v2") && settings.get("experimental-enable-v2v3").is_none()

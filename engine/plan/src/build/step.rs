@@ -73,8 +73,7 @@ impl<'a> PlanBuilder<'a> {
         let mut planned = self.plan_step_on(step, &hosts)?;
         self.pace(step, &mut planned, &before)?;
         for name in step.calls.iter().filter_map(program::gives) {
-            self.givers
-                .insert(name.to_owned(), (planned.number, hosts.clone()));
+            self.givers.insert(name.to_owned(), (planned.number, hosts.clone()));
         }
         for guard in planned.requires.iter_mut().chain(&mut planned.ensures) {
             guard.guard.skip_programs_on(&left_out);
@@ -147,10 +146,7 @@ impl<'a> PlanBuilder<'a> {
             retry_pause_ms,
             on_unreachable: planned_on_unreachable(step),
             undo_on_failure: step.undo_on_failure,
-            role: StepRole {
-                may_fail: step.warn_on_failure,
-                ..StepRole::default()
-            },
+            role: StepRole { may_fail: step.warn_on_failure, ..StepRole::default() },
             requires,
             ensures: Vec::new(),
             work: Vec::new(),
@@ -210,9 +206,7 @@ impl<'a> PlanBuilder<'a> {
             return;
         }
         let installation = self.observed.installation_on_host(host);
-        let observed = installation
-            .map(|found| found.hazards())
-            .unwrap_or_default();
+        let observed = installation.map(|found| found.hazards()).unwrap_or_default();
         for hazard in hazards_of_work(&self.prediction.view, host, *facts, actions) {
             // The operator needs the line as it is now, not after the run has rewritten the file.
             let now = observed.iter().find(|now| now.help == hazard.help);
@@ -258,11 +252,7 @@ impl<'a> PlanBuilder<'a> {
                 unreachable.push(host.clone());
                 continue;
             }
-            let mut hazards = if self.is_opaque {
-                HazardCheck::Off
-            } else {
-                HazardCheck::NotYet
-            };
+            let mut hazards = if self.is_opaque { HazardCheck::Off } else { HazardCheck::NotYet };
             let mut actions: Vec<PlannedAction> = Vec::new();
             let mut lines = Vec::new();
             let mut turn = HostTurn {
@@ -296,16 +286,11 @@ impl<'a> PlanBuilder<'a> {
                 self.check_started_members();
             }
             if !actions.is_empty() {
-                planned.work.push(HostWork {
-                    host: host.clone(),
-                    actions,
-                });
+                planned.work.push(HostWork { host: host.clone(), actions });
             }
         }
         if !defragmented.is_empty() {
-            planned
-                .requires
-                .push(self.room_to_defragment(defragmented, planned.place));
+            planned.requires.push(self.room_to_defragment(defragmented, planned.place));
         }
         let position = |host: &HostName| hosts.iter().position(|h| h == host);
         planned.work.sort_by_key(|work| position(&work.host));
@@ -334,10 +319,7 @@ impl<'a> PlanBuilder<'a> {
         let guard = implied_guard(guard, self.observed, at, self.prepared.request.overrides);
         let verdict = guard.verdict_on(&self.prediction.view);
         let guard = if matches!(*verdict, Verdict::Unknown { .. }) {
-            PlannedGuard {
-                verdict: PlannedVerdict::left_to_run(),
-                ..guard
-            }
+            PlannedGuard { verdict: PlannedVerdict::left_to_run(), ..guard }
         } else {
             self.mark_predicted(PlannedGuard { verdict, ..guard })
         };
@@ -350,10 +332,7 @@ impl<'a> PlanBuilder<'a> {
     fn add_implied_guard(&mut self, guard: Guard, at: Place) {
         if let Guard::ToolsPresent { members, tools } = &guard {
             let same = self.implied.iter_mut().find_map(|(known, _)| match known {
-                Guard::ToolsPresent {
-                    members,
-                    tools: others,
-                } if others == tools => Some(members),
+                Guard::ToolsPresent { members, tools: others } if others == tools => Some(members),
                 _ => None,
             });
             if let Some(known) = same {
@@ -382,11 +361,11 @@ impl<'a> PlanBuilder<'a> {
         if let Guard::DiskFree { hosts, bytes, path } = &guard {
             // What a step uploads is removed before the next one.
             let own = self.implied.iter_mut().find_map(|(known, _)| match known {
-                Guard::DiskFree {
-                    hosts: known,
-                    bytes: room,
-                    path: at,
-                } if at == path && hosts.iter().all(|host| known.contains(host)) => Some(room),
+                Guard::DiskFree { hosts: known, bytes: room, path: at }
+                    if at == path && hosts.iter().all(|host| known.contains(host)) =>
+                {
+                    Some(room)
+                }
                 _ => None,
             });
             if let Some(room) = own {
@@ -394,11 +373,11 @@ impl<'a> PlanBuilder<'a> {
                 return;
             }
             let same = self.implied.iter_mut().find_map(|(known, _)| match known {
-                Guard::DiskFree {
-                    hosts,
-                    bytes: room,
-                    path: at,
-                } if (&*room, &*at) == (bytes, path) => Some(hosts),
+                Guard::DiskFree { hosts, bytes: room, path: at }
+                    if (&*room, &*at) == (bytes, path) =>
+                {
+                    Some(hosts)
+                }
                 _ => None,
             });
             if let Some(known) = same {
@@ -445,13 +424,9 @@ impl<'a> PlanBuilder<'a> {
             replace_undo(&mut actions, undo);
         }
         hazards.note(&self.prediction.view, turn.host, earlier, &actions);
-        for planned in actions
-            .iter()
-            .filter(|one| turn.host.is_here() && one.may_change())
-        {
+        for planned in actions.iter().filter(|one| turn.host.is_here() && one.may_change()) {
             if let Action::Shell { creates, .. } = &planned.action {
-                self.named_here
-                    .extend(planned.action.program_words().chain(creates.clone()));
+                self.named_here.extend(planned.action.program_words().chain(creates.clone()));
             }
         }
         for action in actions.iter_mut().filter(|_| !turn.host.is_here()) {
@@ -485,9 +460,7 @@ impl<'a> PlanBuilder<'a> {
                 prediction.note_settings_edit(turn.host, call.verb, &action.action, files);
             }
         }
-        let changes = actions
-            .iter()
-            .flat_map(|planned| self.note_change(call, turn.host, planned));
+        let changes = actions.iter().flat_map(|planned| self.note_change(call, turn.host, planned));
         Ok(PlannedCall {
             changes: changes.collect(),
             actions,
@@ -506,12 +479,7 @@ impl<'a> PlanBuilder<'a> {
         turn: HostTurn<'_>,
     ) -> PlanResult<Vec<Action>> {
         let mut out = Vec::new();
-        let turn = HostTurn {
-            changed: true,
-            surely_changed: true,
-            needs_restart: true,
-            ..turn
-        };
+        let turn = HostTurn { changed: true, surely_changed: true, needs_restart: true, ..turn };
         for call in calls {
             let work = self.verb_work(step, call, turn)?;
             out.extend(work.actions.into_iter().map(|d| d.action));
@@ -524,15 +492,8 @@ impl<'a> PlanBuilder<'a> {
         let Some(facts) = self.prediction.view.facts(host) else {
             return Ok(Work::default());
         };
-        let member = self
-            .prediction
-            .moved_member(host)
-            .or(self.prepared.member_for(call, host));
-        let scope = EvalScope {
-            host: Some(host),
-            member,
-            ..self.scope(&self.prediction.view)
-        };
+        let member = self.prediction.moved_member(host).or(self.prepared.member_for(call, host));
+        let scope = EvalScope { host: Some(host), member, ..self.scope(&self.prediction.view) };
         let arguments: BTreeMap<&'static str, Value> = eval_arguments(&scope, call)?;
         let script = match call.arguments.get("script") {
             Some(node) if call.verb == Verb::Shell => Some(self.script(&scope, call, node)?),
@@ -578,8 +539,7 @@ impl<'a> PlanBuilder<'a> {
         }
         // A program of the runbook may have installed anything.
         if !self.has_own_program {
-            work.requires
-                .extend(verbs::programs::require(&context, &work));
+            work.requires.extend(verbs::programs::require(&context, &work));
         }
         if call.verb == Verb::Install && self.prepared.member(host).is_none() {
             verbs::programs::settle_without_member(&context, &mut work)

@@ -25,9 +25,7 @@ fn check_hidden(
 pub(super) fn check_changed_files(plan: &Plan, view: &View) -> Result<(), Vec<SpannedError>> {
     check_hidden(view, |host, hidden| {
         let steps = plan.all_steps().filter(|step| step.skipped.is_none());
-        let work = steps
-            .flat_map(|step| &step.work)
-            .filter(|work| work.host == *host);
+        let work = steps.flat_map(|step| &step.work).filter(|work| work.host == *host);
         work.flat_map(|work| &work.actions)
             .flat_map(|planned| planned.action.footprint().resources)
             .any(|resource| matches!(resource, Resource::File { path, .. } if path == hidden))
@@ -42,13 +40,9 @@ pub(super) fn check(request: &Request<'_>, view: &View) -> Result<(), Vec<Spanne
         !settings.any(|file| file == path)
     })?;
     let moves_peers = moves_peers(request.checked);
-    let checked = request
-        .inventory
-        .check_set_aside(view, request.connection, moves_peers);
+    let checked = request.inventory.check_set_aside(view, request.connection, moves_peers);
     checked.map_err(|errors| {
         let problems = errors.into_problems().into_iter();
-        problems
-            .map(|p| PlanErrorKind::Inventory(Box::new(p)).into())
-            .collect()
+        problems.map(|p| PlanErrorKind::Inventory(Box::new(p)).into()).collect()
     })
 }

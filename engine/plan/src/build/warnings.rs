@@ -28,10 +28,7 @@ pub(super) fn collect(
     values: &BTreeMap<String, Value>,
 ) -> Vec<String> {
     let mut out: Vec<_> = prepared.parameters.ignored.values().cloned().collect();
-    let removed = prepared
-        .request
-        .inventory
-        .hooks_removed_by_arguments(prepared.group());
+    let removed = prepared.request.inventory.hooks_removed_by_arguments(prepared.group());
     out.extend(removed.iter().map(|file| {
         format!(
             "this run skips the hooks in {}: the inventory's `etcd_hooks` names that file, but `-e` has removed it",
@@ -99,10 +96,8 @@ fn voting_learners(afterwards: &View) -> impl Iterator<Item = String> {
 
 /// What a restore leaves undone on hosts where someone has moved or removed things.
 fn incomplete_hosts(view: &View) -> Vec<String> {
-    let has_moved_pods = |host: &&HostName| {
-        view.facts(host)
-            .is_some_and(|facts| !facts.moved_pods.is_empty())
-    };
+    let has_moved_pods =
+        |host: &&HostName| view.facts(host).is_some_and(|facts| !facts.moved_pods.is_empty());
     let moved: Vec<_> = view.specs.keys().filter(has_moved_pods).cloned().collect();
     let pods = (!moved.is_empty()).then(|| format!("manifests of the control plane were moved away on {}: {REPAIR} puts them back after this run", targets::join_names(&moved)));
     let missing = hosts_without_etcd(view);
@@ -122,17 +117,11 @@ pub(super) fn settings(view: &View, items: &[PlanItem], refused: &[Hazard]) -> V
         }),
         _ => false,
     };
-    let hosts = view
-        .specs
-        .keys()
-        .filter(|_| items.iter().any(changes_member));
+    let hosts = view.specs.keys().filter(|_| items.iter().any(changes_member));
     let (mut out, mut unknown) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
     for installation in hosts.filter_map(|host| view.installation_on_host(host)) {
         let hazards = installation.hazards().into_iter();
-        for Hazard {
-            host, what, help, ..
-        } in hazards.filter(|hazard| !refused.contains(hazard))
-        {
+        for Hazard { host, what, help, .. } in hazards.filter(|hazard| !refused.contains(hazard)) {
             out.push(format!("`{host}`: {what}; {help}"));
         }
         for setting in installation.unknown_settings() {
@@ -151,12 +140,8 @@ pub(super) fn settings(view: &View, items: &[PlanItem], refused: &[Hazard]) -> V
 
 pub(super) fn unreachable(hosts: &BTreeSet<HostName>) -> Option<String> {
     let hosts: Vec<HostName> = hosts.iter().cloned().collect();
-    (!hosts.is_empty()).then(|| {
-        format!(
-            "{} unreachable: no work is planned there",
-            targets::join_names(&hosts)
-        )
-    })
+    (!hosts.is_empty())
+        .then(|| format!("{} unreachable: no work is planned there", targets::join_names(&hosts)))
 }
 
 /// The member list and the inventory should be the same.
@@ -229,9 +214,7 @@ fn poor_size(members: usize, of: &str) -> Option<String> {
 pub(super) fn other_datastores(view: &View) -> impl Iterator<Item = String> {
     view.specs.keys().filter_map(|host| {
         let why = view.installation_on_host(host)?.other_datastore()?;
-        Some(format!(
-            "`{host}`: {why}, and wouldn't use an etcd that this run sets up"
-        ))
+        Some(format!("`{host}`: {why}, and wouldn't use an etcd that this run sets up"))
     })
 }
 
@@ -239,13 +222,7 @@ pub(super) fn other_datastores(view: &View) -> impl Iterator<Item = String> {
 pub(super) fn services_without_root(view: &View, items: &[PlanItem]) -> Option<String> {
     let needs_root = |planned: &PlannedAction| {
         planned.may_change()
-            && matches!(
-                planned.action,
-                Action::Service {
-                    manager: ServiceManager::Systemd,
-                    ..
-                }
-            )
+            && matches!(planned.action, Action::Service { manager: ServiceManager::Systemd, .. })
     };
     let steps = items.iter().filter_map(|item| match item {
         PlanItem::Step(step) => Some(step),
@@ -254,10 +231,7 @@ pub(super) fn services_without_root(view: &View, items: &[PlanItem]) -> Option<S
     let hosts: BTreeSet<_> = steps
         .flat_map(|step| &step.work)
         .filter(|work| work.actions.iter().any(needs_root))
-        .filter(|work| {
-            view.facts(&work.host)
-                .is_some_and(|facts| facts.user != "root")
-        })
+        .filter(|work| view.facts(&work.host).is_some_and(|facts| facts.user != "root"))
         .map(|work| work.host.clone())
         .collect();
     let hosts: Vec<_> = hosts.into_iter().collect();
@@ -294,9 +268,7 @@ pub(super) fn futile_starts(view: &View, items: &[PlanItem]) -> Option<String> {
             PlanItem::Step(step) => Some(step),
             _ => None,
         });
-        let work = steps
-            .flat_map(|step| &step.work)
-            .filter(|work| &work.host == host);
+        let work = steps.flat_map(|step| &step.work).filter(|work| &work.host == host);
         let actions: Vec<_> = work.flat_map(|work| &work.actions).collect();
         let of_unit: Vec<_> = actions
             .iter()
@@ -307,10 +279,7 @@ pub(super) fn futile_starts(view: &View, items: &[PlanItem]) -> Option<String> {
                 !planned.may_change()
                     && matches!(
                         planned.action,
-                        Action::Service {
-                            state: ServiceState::Running,
-                            ..
-                        }
+                        Action::Service { state: ServiceState::Running, .. }
                     )
             });
         if only_finds_it_running && actions.iter().any(|planned| planned.may_change()) {

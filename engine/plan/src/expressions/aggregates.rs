@@ -19,12 +19,9 @@ pub(crate) fn items(scope: &EvalScope<'_>, node: &Node<Expr>) -> PlanResult<Valu
         return Ok(Value::not_probed());
     }
     Ok(match eval(scope, node)? {
-        Value::Hosts(hosts) => Value::List(
-            hosts
-                .iter()
-                .map(|host| Value::Text(host.to_string()))
-                .collect(),
-        ),
+        Value::Hosts(hosts) => {
+            Value::List(hosts.iter().map(|host| Value::Text(host.to_string())).collect())
+        }
         Value::Map(entries) => Value::List(entries.keys().cloned().map(Value::Text).collect()),
         other => other,
     })

@@ -26,10 +26,7 @@ pub(crate) struct Budget {
 }
 
 fn exceeded<T>(why: &str) -> PlanResult<T> {
-    Err(PlanErrorKind::Expression {
-        why: why.to_owned(),
-    }
-    .into())
+    Err(PlanErrorKind::Expression { why: why.to_owned() }.into())
 }
 
 impl Budget {
@@ -50,9 +47,7 @@ impl Budget {
             return Ok(known.clone());
         }
         let value = evaluate()?;
-        self.lets
-            .borrow_mut()
-            .insert(name.to_owned(), value.clone());
+        self.lets.borrow_mut().insert(name.to_owned(), value.clone());
         Ok(value)
     }
 

@@ -61,10 +61,7 @@ impl<'a> TermBuilder<'a> {
 
     /// The term of a value that a later run gets.
     pub(crate) fn argument(scope: &EvalScope<'_>, node: &Node<Expr>) -> PlanResult<Term> {
-        let builder = Self {
-            is_argument: true,
-            ..Self::new(&[], false)
-        };
+        let builder = Self { is_argument: true, ..Self::new(&[], false) };
         builder.term(scope, node)
     }
 
@@ -135,10 +132,7 @@ impl<'a> TermBuilder<'a> {
                 "split it into several conditions, or compute parts of it with `let`".to_owned();
             return Err(SpannedError::from(PlanErrorKind::Verb { why, help }).at(node.span));
         }
-        Ok(Self {
-            depth: self.depth + 1,
-            ..self
-        })
+        Ok(Self { depth: self.depth + 1, ..self })
     }
 
     fn term(self, scope: &EvalScope<'_>, node: &Node<Expr>) -> PlanResult<Term> {
@@ -157,10 +151,7 @@ impl<'a> TermBuilder<'a> {
     fn decided(self, scope: &EvalScope<'_>, node: &Node<Expr>, view: &View) -> PlanResult<Term> {
         let term = checked_for_freshness(scope, self.open_term(scope, node)?, node)?;
         Ok(match term.value(scope.observed.unwrap_or(view), view) {
-            Ok(value) => Term::Constant {
-                value,
-                from: Vec::new(),
-            },
+            Ok(value) => Term::Constant { value, from: Vec::new() },
             Err(NoValue::Unknown(why) | NoValue::Unusable { why, .. }) => Term::Unknown { why },
         })
     }
@@ -190,33 +181,26 @@ impl<'a> TermBuilder<'a> {
                 Term::Or { terms }
             }
             Expr::Binary(Op::In, value, list) => inner.one_of(scope, value, list)?,
-            Expr::Binary(Op::NotIn, value, list) => Term::Not {
-                of: Box::new(inner.one_of(scope, value, list)?),
-            },
+            Expr::Binary(Op::NotIn, value, list) => {
+                Term::Not { of: Box::new(inner.one_of(scope, value, list)?) }
+            }
             Expr::Binary(op, left, right) => match operator(*op) {
-                Some(operator) => Term::Binary {
-                    operator,
-                    left: boxed(left)?,
-                    right: boxed(right)?,
-                },
+                Some(operator) => {
+                    Term::Binary { operator, left: boxed(left)?, right: boxed(right)? }
+                }
                 None => {
                     let operands = operands(node, *op).into_iter();
                     let terms = operands.map(|operand| inner.term(scope, operand));
                     let terms = terms.collect::<PlanResult<_>>()?;
-                    if *op == Op::And {
-                        Term::And { terms }
-                    } else {
-                        Term::Or { terms }
-                    }
+                    if *op == Op::And { Term::And { terms } } else { Term::Or { terms } }
                 }
             },
             Expr::Text(parts) => {
                 let parts = parts.iter().map(|part| match part {
                     TextPart::Expr(value) => inner.term(scope, value),
-                    TextPart::Literal(text) => Ok(Term::Constant {
-                        value: Scalar::Text(text.clone()),
-                        from: Vec::new(),
-                    }),
+                    TextPart::Literal(text) => {
+                        Ok(Term::Constant { value: Scalar::Text(text.clone()), from: Vec::new() })
+                    }
                 });
                 let parts = parts.collect::<PlanResult<_>>()?;
                 Term::Text { parts }
@@ -302,10 +286,7 @@ impl<'a> TermBuilder<'a> {
     fn built_in(self, scope: &EvalScope<'_>, guard: &BuiltInGuard) -> PlanResult<Term> {
         Ok(match resolve_built_in(scope, guard, self.batch)? {
             Resolved::Decided { verdict, text } => Term::Decided { text, verdict },
-            Resolved::Known { guard, text } => Term::BuiltIn {
-                text,
-                guard: Box::new(guard),
-            },
+            Resolved::Known { guard, text } => Term::BuiltIn { text, guard: Box::new(guard) },
         })
     }
 
@@ -314,11 +295,7 @@ impl<'a> TermBuilder<'a> {
             Some(text) if !self.has_own_help => eval(scope, text)?.text(),
             _ => None,
         };
-        Ok(Term::Named {
-            text: named_text(scope, guard),
-            help,
-            condition: Box::new(condition),
-        })
+        Ok(Term::Named { text: named_text(scope, guard), help, condition: Box::new(condition) })
     }
 }
 
@@ -343,9 +320,9 @@ fn output(scope: &EvalScope<'_>, unique: &str) -> PlanResult<Term> {
             ),
             "let a single host give it, as in `on first(members)`",
         ),
-        Some((_, [])) | None => Ok(Term::Unknown {
-            why: format!("the step that gives `{name}` is skipped"),
-        }),
+        Some((_, [])) | None => {
+            Ok(Term::Unknown { why: format!("the step that gives `{name}` is skipped") })
+        }
     }
 }
 
@@ -377,9 +354,7 @@ fn operands(mut node: &Node<Expr>, op: Op) -> Vec<&Node<Expr>> {
 
 /// A mode or a list can only be compared with its like, and so can its text.
 fn to_scalar(value: &Value) -> Scalar {
-    value
-        .scalar()
-        .unwrap_or_else(|| Scalar::Text(value_text(value)))
+    value.scalar().unwrap_or_else(|| Scalar::Text(value_text(value)))
 }
 
 fn lookup(map: Value, key: Box<Term>) -> Term {
@@ -390,10 +365,7 @@ fn lookup(map: Value, key: Box<Term>) -> Term {
     };
     let entries = entries.iter();
     let entries = entries.map(|(name, value)| (name.clone(), to_scalar(value)));
-    Term::Lookup {
-        entries: entries.collect(),
-        key,
-    }
+    Term::Lookup { entries: entries.collect(), key }
 }
 
 pub(crate) fn is_secret(scope: &EvalScope<'_>, text: &str) -> bool {
@@ -421,20 +393,14 @@ fn add_named_values(scope: &EvalScope<'_>, node: &Node<Expr>, all: &mut Vec<Name
         Some(value) => value.to_string(),
         None => return,
     };
-    let host = if uses_host(scope, node) {
-        scope.host.cloned()
-    } else {
-        None
-    };
+    let host = if uses_host(scope, node) { scope.host.cloned() } else { None };
     all.push(NamedValue { host, name, value });
 }
 
 /// Whether this calls `count`, `max` or `min`.
 pub(crate) fn is_aggregate(expr: &Expr) -> bool {
     let functions = [Function::Count, Function::Max, Function::Min];
-    functions
-        .iter()
-        .any(|function| expr.calls(function.as_str()))
+    functions.iter().any(|function| expr.calls(function.as_str()))
 }
 
 /// The term for an expression that reads from the cluster or a host. None for any other expression.
@@ -500,20 +466,12 @@ pub(crate) fn uses_host(scope: &EvalScope<'_>, node: &Node<Expr>) -> bool {
         let Expr::Name(name) = &part.value else {
             return false;
         };
-        let mut of_hosts = scope
-            .parameters
-            .into_iter()
-            .flat_map(|p| p.by_host.values());
+        let mut of_hosts = scope.parameters.into_iter().flat_map(|p| p.by_host.values());
         of_hosts.any(|values| values.contains_key(name))
-            || scope
-                .lets
-                .iter()
-                .any(|l| l.per_host && l.name.value == *name)
+            || scope.lets.iter().any(|l| l.per_host && l.name.value == *name)
     };
     match &node.value {
-        Expr::Name(_) => tree::parts_for_current_host(scope.lets, node)
-            .into_iter()
-            .any(is_own),
+        Expr::Name(_) => tree::parts_for_current_host(scope.lets, node).into_iter().any(is_own),
         Expr::Field(of, _) if is_current_host(&of.value) => true,
         // The program of `succeeds` is about the guard's own hosts.
         Expr::BuiltIn(guard) => {
@@ -568,15 +526,10 @@ pub(crate) fn verdict_on_host(
     view: &View,
 ) -> PlanResult<Verdict> {
     let batch: Vec<_> = scope.host.into_iter().cloned().collect();
-    let builder = TermBuilder {
-        is_stored: false,
-        decided_on: Some(view),
-        ..TermBuilder::new(&batch, true)
-    };
+    let builder =
+        TermBuilder { is_stored: false, decided_on: Some(view), ..TermBuilder::new(&batch, true) };
     let term = checked_for_freshness(scope, builder.term(scope, condition)?, condition)?;
-    Ok(term.verdict(scope.observed.unwrap_or(view), &|guard| {
-        evaluate(guard, view)
-    }))
+    Ok(term.verdict(scope.observed.unwrap_or(view), &|guard| evaluate(guard, view)))
 }
 
 fn checked_for_freshness(scope: &EvalScope<'_>, term: Term, node: &Node<Expr>) -> PlanResult<Term> {
@@ -614,18 +567,13 @@ pub(crate) fn select(
         // Without the hosts' variables, a parameter would seem to have its default everywhere.
         if scope.parameters.is_some() {
             let nothing_known = View::default();
-            let builder = TermBuilder {
-                decided_on: Some(&nothing_known),
-                ..TermBuilder::default()
-            };
+            let builder =
+                TermBuilder { decided_on: Some(&nothing_known), ..TermBuilder::default() };
             let is_false = |scope: &EvalScope<'_>| {
                 let term = builder.term(scope, condition);
                 let nothing = |_: &_| Verdict::unknown("the hosts weren't probed yet");
                 term.is_ok_and(|term| {
-                    matches!(
-                        term.verdict(&nothing_known, &nothing),
-                        Verdict::Violated { .. }
-                    )
+                    matches!(term.verdict(&nothing_known, &nothing), Verdict::Violated { .. })
                 })
             };
             hosts.retain(|host| !scope.on_host(host, is_false));
@@ -644,12 +592,8 @@ pub(crate) fn select(
                     "repair the cluster first; to leave such hosts out, begin the condition with `reachable and` or `member.role != \"unreachable\" and`".to_owned()
                 });
                 let host = host.to_string();
-                let unknown = PlanErrorKind::UnknownSelection {
-                    selector: "where",
-                    host,
-                    why,
-                    help,
-                };
+                let unknown =
+                    PlanErrorKind::UnknownSelection { selector: "where", host, why, help };
                 return Err(SpannedError::from(unknown).at(condition.span));
             }
         }

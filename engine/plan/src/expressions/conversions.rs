@@ -57,14 +57,9 @@ fn each(value: Value, convert: &impl Fn(&str) -> PlanResult<Value>) -> PlanResul
 fn read(text: &str, ty: &Type) -> PlanResult<Value> {
     match read_value("", &Json::from(text), ty) {
         Some(value) => Ok(value),
-        None => refuse(
-            format!(
-                "this is {}, but it must be {}",
-                quoted(text),
-                describe_type(ty)
-            ),
-            HELP,
-        ),
+        None => {
+            refuse(format!("this is {}, but it must be {}", quoted(text), describe_type(ty)), HELP)
+        }
     }
 }
 
@@ -102,9 +97,7 @@ fn hosts(
     let hosts = to_hosts(scope, value)?;
     if let Some(group) = group {
         let allowed = eval_hosts(scope, group)?;
-        if let Some(host) = hosts
-            .iter()
-            .find(|host| !allowed.contains(host) && !host.is_hostless())
+        if let Some(host) = hosts.iter().find(|host| !allowed.contains(host) && !host.is_hostless())
         {
             let why = format!(
                 "this is `{host}`, but the parameter only accepts {}",

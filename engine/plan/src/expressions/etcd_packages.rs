@@ -36,9 +36,7 @@ pub(crate) fn names(facts: &HostFacts) -> Vec<&'static str> {
         // The host has no package lists yet.
         None => facts.package_manager == Some(PackageManager::Zypper),
     };
-    let tools = tools
-        .into_iter()
-        .filter(|name| is_installed(name) || is_offered(name));
+    let tools = tools.into_iter().filter(|name| is_installed(name) || is_offered(name));
     std::iter::once(server).chain(tools).collect()
 }
 
@@ -93,10 +91,7 @@ mod tests {
 
     /// Without any `listed` package, the host has no package lists.
     fn host(manager: PackageManager, listed: &[&str]) -> HostFacts {
-        let mut facts = HostFacts {
-            package_manager: Some(manager),
-            ..HostFacts::default()
-        };
+        let mut facts = HostFacts { package_manager: Some(manager), ..HostFacts::default() };
         if listed.is_empty() {
             return facts;
         }

@@ -54,9 +54,5 @@ fn as_it_serves(spec: MemberSpec, view: Option<&View>) -> MemberSpec {
     let spec = spec.before_move().unwrap_or(spec);
     let facts = view.and_then(|view| view.facts(&spec.host));
     let has_tls = || facts.is_some_and(|facts| next_settings(facts, &spec).is_on("cert-file"));
-    if spec.switches_to_tls && !has_tls() {
-        spec.before_tls()
-    } else {
-        spec
-    }
+    if spec.switches_to_tls && !has_tls() { spec.before_tls() } else { spec }
 }

@@ -152,15 +152,8 @@ impl<'a> EvalScope<'a> {
         place: Span,
         shared: &'a SharedValues,
     ) -> PlanResult<Self> {
-        let nesting = self
-            .nesting
-            .deeper(hosts.len())
-            .map_err(|problem| problem.at(place))?;
-        Ok(Self {
-            nesting,
-            shared: self.shared.or(Some(shared)),
-            ..*self
-        })
+        let nesting = self.nesting.deeper(hosts.len()).map_err(|problem| problem.at(place))?;
+        Ok(Self { nesting, shared: self.shared.or(Some(shared)), ..*self })
     }
 
     /// If a part goes through hosts of its own, and is the same for each of the hosts around it, returns
@@ -196,13 +189,7 @@ pub(crate) fn expression_error(why: impl Into<String>) -> SpannedError {
 pub(crate) fn eval(scope: &EvalScope<'_>, node: &Node<Expr>) -> PlanResult<Value> {
     let Some(budget) = scope.budget else {
         let budget = Budget::default();
-        let value = eval(
-            &EvalScope {
-                budget: Some(&budget),
-                ..*scope
-            },
-            node,
-        )?;
+        let value = eval(&EvalScope { budget: Some(&budget), ..*scope }, node)?;
         if let (Some(large), Value::Text(text)) = (scope.large_texts, &value) {
             large.add(text).map_err(|problem| problem.at(node.span))?;
         }
@@ -238,11 +225,9 @@ fn eval_expr(scope: &EvalScope<'_>, expr: &Expr, budget: &Budget) -> PlanResult<
         Expr::Bytes(n) => Ok(Value::Bytes(*n)),
         Expr::Duration(ms) => Ok(Value::Duration(*ms)),
         Expr::Text(parts) => eval_text(scope, parts),
-        Expr::List(items) => items
-            .iter()
-            .map(|item| eval(scope, item))
-            .collect::<PlanResult<_>>()
-            .map(Value::List),
+        Expr::List(items) => {
+            items.iter().map(|item| eval(scope, item)).collect::<PlanResult<_>>().map(Value::List)
+        }
         Expr::Name(name) => eval_name(scope, name, budget),
         Expr::Field(base, field) => eval_field(scope, base, &field.value),
         Expr::Call(name, _) if name.value == MEMBERS => {
@@ -261,10 +246,7 @@ fn eval_expr(scope: &EvalScope<'_>, expr: &Expr, budget: &Budget) -> PlanResult<
         }
         Expr::BuiltIn(guard) if expr.is_fixed() && guard.arguments.contains_key("value") => {
             // With `chosen`, the author asks for the value from the plan.
-            let scope = EvalScope {
-                outdated: None,
-                ..*scope
-            };
+            let scope = EvalScope { outdated: None, ..*scope };
             eval(&scope, &guard.arguments["value"])
         }
         // The checker only allows these in conditions, which `conditions.rs` takes apart.
@@ -275,10 +257,9 @@ fn eval_expr(scope: &EvalScope<'_>, expr: &Expr, budget: &Budget) -> PlanResult<
         Expr::Not(inner) => match eval(scope, inner)? {
             Value::Bool(b) => Ok(Value::Bool(!b)),
             unknown @ Value::Unknown(_) => Ok(unknown),
-            other => Err(expression_error(format!(
-                "`not` needs a bool, but this is {}",
-                other.kind()
-            ))),
+            other => {
+                Err(expression_error(format!("`not` needs a bool, but this is {}", other.kind())))
+            }
         },
     }
 }
@@ -295,9 +276,7 @@ fn eval_name(scope: &EvalScope<'_>, name: &str, budget: &Budget) -> PlanResult<V
         return eval(scope, &binding.value);
     }
     if let Some(output) = given_name(name) {
-        return Ok(Value::Unknown(format!(
-            "`{output}` is only known during the run"
-        )));
+        return Ok(Value::Unknown(format!("`{output}` is only known during the run")));
     }
     Ok(match name {
         "cluster" if scope.cluster.is_empty() => Value::Unknown("the cluster's name".to_owned()),
@@ -322,10 +301,7 @@ fn eval_text(scope: &EvalScope<'_>, parts: &[TextPart]) -> PlanResult<Value> {
             TextPart::Expr(node) => match eval(scope, node)? {
                 unknown @ Value::Unknown(_) => return Ok(unknown),
                 Value::Secret(Secret { name, .. }) => {
-                    let error = PlanErrorKind::SecretShown {
-                        name,
-                        into: "a text of the plan",
-                    };
+                    let error = PlanErrorKind::SecretShown { name, into: "a text of the plan" };
                     return Err(SpannedError::from(error).at(node.span));
                 }
                 value => match value.text() {
@@ -364,10 +340,7 @@ fn eval_field(scope: &EvalScope<'_>, base: &Node<Expr>, name: &str) -> PlanResul
         // Only the name of a host has fields.
         Value::Text(host) => field_of_host(scope, &HostName::new(host), name),
         unknown @ Value::Unknown(_) => Ok(unknown),
-        other => Err(expression_error(format!(
-            "{} has no field `{name}`",
-            other.kind()
-        ))),
+        other => Err(expression_error(format!("{} has no field `{name}`", other.kind()))),
     }
 }
 
@@ -396,9 +369,7 @@ fn host_variable(scope: &EvalScope<'_>, name: &Node<Expr>, host: &Node<Expr>) ->
         unknown => return Ok(unknown),
     };
     if host.is_hostless() {
-        return Ok(Value::Unknown(format!(
-            "the member {host} has no host, and so no variables"
-        )));
+        return Ok(Value::Unknown(format!("the member {host} has no host, and so no variables")));
     }
     conditions::refuse_unset_variable(scope, name, std::slice::from_ref(&host))?;
     Ok(match scope.on_host(&host, |scope| eval(scope, name))? {
@@ -418,26 +389,15 @@ fn field_of_host(scope: &EvalScope<'_>, host: &HostName, name: &str) -> PlanResu
         return Ok(if matches!(name, "name" | member::MEMBER_NAME) {
             Value::Text(member.to_owned())
         } else {
-            Value::Unknown(format!(
-                "the member {host} has no host, so only its name is known"
-            ))
+            Value::Unknown(format!("the member {host} has no host, so only its name is known"))
         });
     }
-    let scope = EvalScope {
-        host: Some(host),
-        ..*scope
-    };
+    let scope = EvalScope { host: Some(host), ..*scope };
     if !is_of_member(name) {
         return host_field(&scope, name);
     }
     let member = member_on(&scope, host)?;
-    member_field(
-        &EvalScope {
-            member: member.as_ref(),
-            ..scope
-        },
-        name,
-    )
+    member_field(&EvalScope { member: member.as_ref(), ..scope }, name)
 }
 
 /// Until the hosts are probed, only the inventory describes members.
@@ -448,12 +408,8 @@ pub(crate) fn member_on(scope: &EvalScope<'_>, host: &HostName) -> PlanResult<Op
     if host.is_here() {
         return Ok(None);
     }
-    let found = scope
-        .inventory
-        .member_spec(host, scope.member_group, scope.connection);
-    found
-        .map(Some)
-        .map_err(|errors| hosts::to_problems(errors).remove(0))
+    let found = scope.inventory.member_spec(host, scope.member_group, scope.connection);
+    found.map(Some).map_err(|errors| hosts::to_problems(errors).remove(0))
 }
 
 fn member_field(scope: &EvalScope<'_>, name: &str) -> PlanResult<Value> {
@@ -513,9 +469,7 @@ fn eval_call(scope: &EvalScope<'_>, name: &str, arguments: &[Node<Expr>]) -> Pla
     match (name, arguments) {
         (runbook_dsl::checked::HERE, _) => return Ok(Value::Hosts(vec![HostName::here()])),
         (HOST, _) => {
-            return Ok(scope
-                .host
-                .map_or(Value::Unset, |host| Value::Text(host.to_string())));
+            return Ok(scope.host.map_or(Value::Unset, |host| Value::Text(host.to_string())));
         }
         (PLANNED, [value]) => return eval(scope, value),
         _ => {}
@@ -554,8 +508,7 @@ fn eval_call(scope: &EvalScope<'_>, name: &str, arguments: &[Node<Expr>]) -> Pla
         ("setting", Value::Text(flag)) => member_state::setting(scope, &flag),
         ("with-unit", size @ (Value::Bytes(_) | Value::Int(_))) => {
             let text = size.scalar().and_then(|size| size.with_unit());
-            text.map(Value::from)
-                .ok_or_else(|| expression_error("`with-unit` needs a size"))
+            text.map(Value::from).ok_or_else(|| expression_error("`with-unit` needs a size"))
         }
         ("key" | "setting" | "snapshot.inspect" | "with-unit", unknown @ Value::Unknown(_)) => {
             Ok(unknown)
@@ -573,10 +526,7 @@ fn eval_call(scope: &EvalScope<'_>, name: &str, arguments: &[Node<Expr>]) -> Pla
             let hosts = to_hosts(scope, names)?;
             select_hosts(scope, function, hosts)
         }
-        (_, other) => Err(expression_error(format!(
-            "`{name}` cannot take {}",
-            other.kind()
-        ))),
+        (_, other) => Err(expression_error(format!("`{name}` cannot take {}", other.kind()))),
     }
     .map_err(|p| p.at(first.span))
 }
@@ -621,12 +571,9 @@ fn lookup(scope: &EvalScope<'_>, values: &Node<Expr>, key: &Node<Expr>) -> PlanR
         (unknown @ Value::Unknown(_), _) | (_, unknown @ Value::Unknown(_)) => {
             return Ok(unknown.clone());
         }
-        (Value::List(items), Value::Int(at)) => (
-            usize::try_from(*at)
-                .ok()
-                .and_then(|at| items.get(at).cloned()),
-            None,
-        ),
+        (Value::List(items), Value::Int(at)) => {
+            (usize::try_from(*at).ok().and_then(|at| items.get(at).cloned()), None)
+        }
         (Value::Map(entries), Value::Text(name)) => {
             let near = || closest_match(name, entries.keys().map(String::as_str));
             let found = entries.get(name).cloned();
@@ -647,11 +594,7 @@ fn lookup(scope: &EvalScope<'_>, values: &Node<Expr>, key: &Node<Expr>) -> PlanR
             || format!("add it where {map} is set"),
             |near| format!("did you mean {}?", quoted(&near)),
         );
-        PlanErrorKind::Verb {
-            why: format!("{map} has no value for {name}"),
-            help,
-        }
-        .into()
+        PlanErrorKind::Verb { why: format!("{map} has no value for {name}"), help }.into()
     })
 }
 
@@ -675,10 +618,7 @@ fn client_urls(scope: &EvalScope<'_>, hosts: Value) -> PlanResult<Value> {
             .map(MemberSpec::client_url)
             .ok_or_else(|| expression_error(format!("`{host}` has no etcd member here")))
     };
-    let urls = to_hosts(scope, hosts)?
-        .iter()
-        .map(url)
-        .collect::<PlanResult<Vec<_>>>()?;
+    let urls = to_hosts(scope, hosts)?.iter().map(url).collect::<PlanResult<Vec<_>>>()?;
     Ok(Value::Text(urls.join(",")))
 }
 
@@ -686,15 +626,10 @@ fn client_urls(scope: &EvalScope<'_>, hosts: Value) -> PlanResult<Value> {
 fn declared_urls(scope: &EvalScope<'_>, hosts: Value) -> PlanResult<Value> {
     let group = scope.inventory.resolve_group("etcd");
     let hosts = to_hosts(scope, hosts)?;
-    let specs = hosts.iter().filter_map(|host| {
-        scope
-            .inventory
-            .member_spec(host, group, scope.connection)
-            .ok()
-    });
-    Ok(Value::Text(
-        Vec::from_iter(specs.map(|spec| spec.client_url())).join(","),
-    ))
+    let specs = hosts
+        .iter()
+        .filter_map(|host| scope.inventory.member_spec(host, group, scope.connection).ok());
+    Ok(Value::Text(Vec::from_iter(specs.map(|spec| spec.client_url())).join(",")))
 }
 
 fn select_hosts(
@@ -706,10 +641,7 @@ fn select_hosts(
         // Any member with the cluster's data can do the work of `best`.
         let is_fit = |host: &HostName| {
             limit.contains(host)
-                && view
-                    .cluster
-                    .status(host)
-                    .is_some_and(|status| !status.is_learner)
+                && view.cluster.status(host).is_some_and(|status| !status.is_learner)
                 && !view.cluster.is_in_minority(host)
         };
         let is_best = function == "best" && scope.is_best_limited;
@@ -743,11 +675,9 @@ pub(crate) fn to_hosts(scope: &EvalScope<'_>, value: Value) -> PlanResult<Vec<Ho
     match value {
         Value::Hosts(hosts) => Ok(hosts),
         // There is nothing to probe for a member without a host.
-        Value::Text(name) if HostName::new(&name).is_hostless() => Ok(if scope.view.is_some() {
-            vec![HostName::new(name)]
-        } else {
-            Vec::new()
-        }),
+        Value::Text(name) if HostName::new(&name).is_hostless() => {
+            Ok(if scope.view.is_some() { vec![HostName::new(name)] } else { Vec::new() })
+        }
         Value::Text(name) => hosts::find(scope.inventory, &name).map(|h| vec![h]),
         Value::List(items) => {
             let mut out: Vec<HostName> = Vec::new();
@@ -761,18 +691,13 @@ pub(crate) fn to_hosts(scope: &EvalScope<'_>, value: Value) -> PlanResult<Vec<Ho
             Ok(out)
         }
         Value::Unset => Ok(Vec::new()),
-        other => Err(expression_error(format!(
-            "this must be hosts, but it is {}",
-            other.kind()
-        ))),
+        other => Err(expression_error(format!("this must be hosts, but it is {}", other.kind()))),
     }
 }
 
 /// Evaluates an expression that must name hosts.
 pub(crate) fn eval_hosts(scope: &EvalScope<'_>, node: &Node<Expr>) -> PlanResult<Vec<HostName>> {
-    eval(scope, node)
-        .and_then(|value| to_hosts(scope, value))
-        .map_err(|p| p.at(node.span))
+    eval(scope, node).and_then(|value| to_hosts(scope, value)).map_err(|p| p.at(node.span))
 }
 
 fn eval_binary(
@@ -807,11 +732,7 @@ fn eval_binary(
     match (a, b) {
         (unknown @ Value::Unknown(_), _) | (_, unknown @ Value::Unknown(_)) => Ok(unknown),
         (Value::Secret(Secret { name, .. }), _) | (_, Value::Secret(Secret { name, .. })) => {
-            Err(PlanErrorKind::SecretShown {
-                name,
-                into: "an expression",
-            }
-            .into())
+            Err(PlanErrorKind::SecretShown { name, into: "an expression" }.into())
         }
         (a, b) => match (operator(op), a.scalar(), b.scalar()) {
             (Some(operator), Some(a), Some(b)) => {

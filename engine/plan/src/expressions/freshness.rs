@@ -86,18 +86,13 @@ fn check_subjects(
         format!("for the old value, read it in a `let` above that line; {FOR_NEW_VALUE}")
     };
     let error = error(scope, &what, &it, cause, &help);
-    Err(SpannedError {
-        span: place,
-        ..error
-    })
+    Err(SpannedError { span: place, ..error })
 }
 
 /// The shipped runbooks are tested after each other.
 fn find_cause(scope: &EvalScope<'_>, subjects: &[Subject], place: Option<Span>) -> Option<Cause> {
     let outdated = scope.outdated?;
-    let source = scope
-        .sources
-        .get(place.unwrap_or(outdated.position.1).source)?;
+    let source = scope.sources.get(place.unwrap_or(outdated.position.1).source)?;
     if source.name.starts_with(EMBEDDED) {
         return None;
     }

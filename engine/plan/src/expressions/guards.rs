@@ -59,10 +59,7 @@ fn resolve(
         return Ok(match resolved.map_err(|problem| problem.at(used.span))? {
             Resolved::Known { guard, text } => (guard, text, is_negated),
             Resolved::Decided { verdict, text } => {
-                let condition = Term::Decided {
-                    text: text.clone(),
-                    verdict,
-                };
+                let condition = Term::Decided { text: text.clone(), verdict };
                 (Guard::Condition { condition }, text, is_negated)
             }
         });
@@ -139,13 +136,10 @@ fn why_unknown(value: &Value) -> Option<&str> {
 
 fn changed_verdict(changes: Option<bool>) -> Verdict {
     match changes {
-        Some(true) => Verdict::Holds {
-            observed: "that step may change something".to_owned(),
-        },
-        Some(false) => Verdict::Violated {
-            observed: "that step changes nothing".to_owned(),
-            help: None,
-        },
+        Some(true) => Verdict::Holds { observed: "that step may change something".to_owned() },
+        Some(false) => {
+            Verdict::Violated { observed: "that step changes nothing".to_owned(), help: None }
+        }
         None => Verdict::unknown("the earlier steps aren't planned yet"),
     }
 }
@@ -190,11 +184,7 @@ struct GuardArguments<'a> {
 impl<'a> GuardArguments<'a> {
     /// Also returns the guard's text.
     fn evaluate(scope: &'a EvalScope<'a>, written: &BuiltInGuard) -> PlanResult<(Self, String)> {
-        let mut arguments = Self {
-            scope,
-            values: BTreeMap::new(),
-            programs: BTreeMap::new(),
-        };
+        let mut arguments = Self { scope, values: BTreeMap::new(), programs: BTreeMap::new() };
         let mut texts = Vec::new();
         for argument in written.name.entry().arguments {
             let Some(node) = written.arguments.get(argument.name) else {
@@ -245,9 +235,7 @@ impl<'a> GuardArguments<'a> {
 
     fn type_error(&self, name: &str, wanted: &str) -> PlanErrorKind {
         let kind = self.values.get(name).map_or("missing", Value::kind);
-        PlanErrorKind::Expression {
-            why: format!("`{name}` must be {wanted}, but this is {kind}"),
-        }
+        PlanErrorKind::Expression { why: format!("`{name}` must be {wanted}, but this is {kind}") }
     }
 
     fn bytes(&self, name: &str) -> PlanResult<u64> {
@@ -305,12 +293,8 @@ impl<'a> GuardArguments<'a> {
     fn guard(&self, name: GuardName, batch: &[HostName]) -> PlanResult<Guard> {
         let members = self.hosts("members")?;
         Ok(match name {
-            GuardName::Reachable => Guard::Reachable {
-                hosts: self.hosts("hosts")?,
-            },
-            GuardName::ClocksAgree => Guard::ClocksAgree {
-                hosts: self.hosts("hosts")?,
-            },
+            GuardName::Reachable => Guard::Reachable { hosts: self.hosts("hosts")? },
+            GuardName::ClocksAgree => Guard::ClocksAgree { hosts: self.hosts("hosts")? },
             GuardName::DiskFree => Guard::DiskFree {
                 hosts: self.hosts("hosts")?,
                 bytes: self.bytes("bytes")?,
@@ -318,43 +302,26 @@ impl<'a> GuardArguments<'a> {
             },
             GuardName::QuorumSafe => Guard::QuorumSafe {
                 members,
-                stopping: batch
-                    .iter()
-                    .filter(|host| !host.is_here())
-                    .cloned()
-                    .collect(),
+                stopping: batch.iter().filter(|host| !host.is_here()).cloned().collect(),
             },
-            GuardName::SnapshotVerified => Guard::SnapshotVerified {
-                path: self.path(),
-                sha256: self.text("sha256"),
-            },
-            GuardName::SnapshotFits => Guard::SnapshotFits {
-                members,
-                path: self.path(),
-            },
-            GuardName::RestoredFrom => Guard::RestoredFrom {
-                members,
-                path: self.path(),
-            },
-            GuardName::InstallationMatches => Guard::InstallationMatches {
-                members,
-                installs: Vec::new(),
-            },
-            GuardName::ToolsPresent => Guard::ToolsPresent {
-                members,
-                tools: self.texts("tools"),
-            },
-            GuardName::RevisionAtLeast => Guard::RevisionAtLeast {
-                members,
-                revision: self.int("revision")?,
-            },
+            GuardName::SnapshotVerified => {
+                Guard::SnapshotVerified { path: self.path(), sha256: self.text("sha256") }
+            }
+            GuardName::SnapshotFits => Guard::SnapshotFits { members, path: self.path() },
+            GuardName::RestoredFrom => Guard::RestoredFrom { members, path: self.path() },
+            GuardName::InstallationMatches => {
+                Guard::InstallationMatches { members, installs: Vec::new() }
+            }
+            GuardName::ToolsPresent => Guard::ToolsPresent { members, tools: self.texts("tools") },
+            GuardName::RevisionAtLeast => {
+                Guard::RevisionAtLeast { members, revision: self.int("revision")? }
+            }
             GuardName::CertsRenewable => Guard::CertsRenewable { members },
             GuardName::Restartable => Guard::Restartable { members },
             GuardName::CertificatesServed => Guard::CertificatesServed { members },
-            GuardName::QuorumLost => Guard::QuorumLost {
-                members,
-                ignores_unlisted: self.scope.runbook.restores_data(),
-            },
+            GuardName::QuorumLost => {
+                Guard::QuorumLost { members, ignores_unlisted: self.scope.runbook.restores_data() }
+            }
             GuardName::ClusterHealthy => Guard::ClusterHealthy { members },
             GuardName::SameHash => Guard::SameHash { members },
             GuardName::AllStopped => Guard::AllStopped { members },
@@ -364,72 +331,55 @@ impl<'a> GuardArguments<'a> {
             GuardName::ClusterFormed => Guard::ClusterFormed { members },
             GuardName::ClusterAbsent => Guard::ClusterAbsent { members },
             GuardName::AnyServing => Guard::AnyServing { members },
-            GuardName::Chosen => Guard::Chosen {
-                value: self.values.get("value") == Some(&Value::Bool(true)),
-            },
+            GuardName::Chosen => {
+                Guard::Chosen { value: self.values.get("value") == Some(&Value::Bool(true)) }
+            }
             // The plan decides it, so there is nothing to observe.
             GuardName::Changed => Guard::Chosen { value: true },
             GuardName::AllServing => Guard::AllServing { members },
             GuardName::NoCorruption => Guard::NoCorruption { members },
-            GuardName::VersionRuns => Guard::VersionRuns {
-                members,
-                version: self.text("version").unwrap_or_default(),
-            },
+            GuardName::VersionRuns => {
+                Guard::VersionRuns { members, version: self.text("version").unwrap_or_default() }
+            }
             GuardName::SameVersion => Guard::SameVersion { members },
             GuardName::NoKnownFaults => Guard::NoKnownFaults { members },
-            GuardName::Upgradable => Guard::Upgradable {
-                members,
-                path: self.texts("versions").into(),
-            },
-            GuardName::Downgradable => Guard::Downgradable {
-                members,
-                versions: self.texts("versions"),
-            },
-            GuardName::MembersStartable => Guard::MembersStartable {
-                path: self.path(),
-                versions: self.texts("versions"),
-            },
-            GuardName::DataFits => Guard::DataFits {
-                members,
-                version: self.text("version").unwrap_or_default(),
-            },
-            GuardName::MembershipSettled => Guard::MembershipSettled {
-                members,
-                joining: self.hosts("leaving")?,
-            },
-            GuardName::RemovalSafe => Guard::RemovalSafe {
-                members,
-                leaving: self.hosts("leaving")?,
-            },
-            GuardName::AllUnlisted => Guard::AllUnlisted {
-                joining: self.hosts("joining")?,
-            },
+            GuardName::Upgradable => {
+                Guard::Upgradable { members, path: self.texts("versions").into() }
+            }
+            GuardName::Downgradable => {
+                Guard::Downgradable { members, versions: self.texts("versions") }
+            }
+            GuardName::MembersStartable => {
+                Guard::MembersStartable { path: self.path(), versions: self.texts("versions") }
+            }
+            GuardName::DataFits => {
+                Guard::DataFits { members, version: self.text("version").unwrap_or_default() }
+            }
+            GuardName::MembershipSettled => {
+                Guard::MembershipSettled { members, joining: self.hosts("leaving")? }
+            }
+            GuardName::RemovalSafe => {
+                Guard::RemovalSafe { members, leaving: self.hosts("leaving")? }
+            }
+            GuardName::AllUnlisted => Guard::AllUnlisted { joining: self.hosts("joining")? },
             GuardName::DataPresent => Guard::DataPresent { members },
             GuardName::DataReadable => Guard::DataReadable { members },
             GuardName::BelowQuota => Guard::BelowQuota { members },
-            GuardName::FurthestAhead => Guard::FurthestAhead {
-                members,
-                chosen: self.hosts("chosen")?,
-            },
+            GuardName::FurthestAhead => {
+                Guard::FurthestAhead { members, chosen: self.hosts("chosen")? }
+            }
             GuardName::InventoryMatches => Guard::InventoryMatches { members },
-            GuardName::Succeeds => Guard::Succeeds {
-                programs: self.programs.clone(),
-            },
+            GuardName::Succeeds => Guard::Succeeds { programs: self.programs.clone() },
             GuardName::Writable => Guard::Writable { members },
             GuardName::LatencyFits => Guard::LatencyFits { members },
             GuardName::PeersReachable => Guard::PeersReachable { members },
-            GuardName::EtcdServersMatch => Guard::EtcdServersMatch {
-                apis: self.hosts("apis")?,
-                members,
-            },
-            GuardName::CertsValid => Guard::CertsValid {
-                members,
-                within_s: self.seconds("within")?,
-            },
-            GuardName::FitsSize => Guard::FitsSize {
-                members,
-                size: self.size()?,
-            },
+            GuardName::EtcdServersMatch => {
+                Guard::EtcdServersMatch { apis: self.hosts("apis")?, members }
+            }
+            GuardName::CertsValid => {
+                Guard::CertsValid { members, within_s: self.seconds("within")? }
+            }
+            GuardName::FitsSize => Guard::FitsSize { members, size: self.size()? },
             GuardName::FsyncWithin => Guard::FsyncWithin {
                 members,
                 limit_ms: self.milliseconds("within")?,
@@ -463,9 +413,7 @@ pub(crate) fn plan_guard(
         None => None,
     };
     let override_name = guard_use.override_name.as_ref().map(|n| n.value.clone());
-    let overridden = override_name
-        .as_ref()
-        .and_then(|name| request.overrides.get(name).cloned());
+    let overridden = override_name.as_ref().and_then(|name| request.overrides.get(name).cloned());
     let not = if negated { "not " } else { "" };
     let planned = PlannedGuard {
         guard,
@@ -476,17 +424,12 @@ pub(crate) fn plan_guard(
         override_name,
         overridden,
         warn_only: guard_use.warn_only,
-        within_ms: guard_use
-            .within
-            .as_ref()
-            .map(|limit| limit_ms(scope, limit))
-            .transpose()?,
+        within_ms: guard_use.within.as_ref().map(|limit| limit_ms(scope, limit)).transpose()?,
         place: to_place(guard_use.span),
     };
     // Values aren't predicted, so they are those that were observed.
-    let verdict = planned.evaluate_by(scope.observed.unwrap_or(view), &|guard| {
-        evaluate(guard, view)
-    });
+    let verdict =
+        planned.evaluate_by(scope.observed.unwrap_or(view), &|guard| evaluate(guard, view));
     let verdict = PlannedVerdict::new(&planned.guard, verdict);
     Ok(PlannedGuard { verdict, ..planned })
 }
@@ -498,12 +441,8 @@ pub(crate) const REPLACE_FILES_OVERRIDE: &str = "replace-files";
 pub const WITHOUT_HASH_OVERRIDE: &str = "without-hash";
 
 /// Overrides of every runbook that restores data.
-pub(crate) const RESTORE_OVERRIDES: [&str; 4] = [
-    OTHER_CLUSTER,
-    CORRUPT_SNAPSHOT,
-    WITHOUT_LOGIN,
-    runbook_model::guard::WITHOUT_BUMP,
-];
+pub(crate) const RESTORE_OVERRIDES: [&str; 4] =
+    [OTHER_CLUSTER, CORRUPT_SNAPSHOT, WITHOUT_LOGIN, runbook_model::guard::WITHOUT_BUMP];
 pub(crate) const OTHER_CLUSTER: &str = "other-cluster";
 pub(crate) const CORRUPT_SNAPSHOT: &str = "corrupt-snapshot";
 pub(crate) const WITHOUT_LOGIN: &str = "without-login";

@@ -41,19 +41,12 @@ pub(crate) fn are_used_by(step: &Step) -> bool {
 
 /// The programs whose output a step uses, as far as the values in them are known.
 pub(crate) fn programs(scope: &EvalScope<'_>, step: &Step) -> Vec<Program> {
-    let lets = step
-        .host_values
-        .iter()
-        .filter_map(|name| host_let(scope, name));
-    lets.filter_map(|binding| program(scope, binding.program()?).ok())
-        .collect()
+    let lets = step.host_values.iter().filter_map(|name| host_let(scope, name));
+    lets.filter_map(|binding| program(scope, binding.program()?).ok()).collect()
 }
 
 fn facts<'a>(scope: &EvalScope<'a>) -> Option<&'a HostFacts> {
-    scope
-        .view?
-        .facts(scope.host?)
-        .filter(|facts| facts.platform().has_own_host())
+    scope.view?.facts(scope.host?).filter(|facts| facts.platform().has_own_host())
 }
 
 fn not_read() -> Value {
@@ -83,10 +76,7 @@ fn read_let(scope: &EvalScope<'_>, binding: &Let) -> PlanResult<Value> {
         return Ok(not_read());
     };
     let command = program(scope, written)?;
-    let reading = Reading::OfHost {
-        host: host.clone(),
-        value: HostValue::Output(command.clone()),
-    };
+    let reading = Reading::OfHost { host: host.clone(), value: HostValue::Output(command.clone()) };
     freshness::check_reading(scope, &reading, Some(binding.value.span))?;
     let Some(end) = facts.program_end(&command) else {
         return Ok(not_read());
@@ -95,12 +85,7 @@ fn read_let(scope: &EvalScope<'_>, binding: &Let) -> PlanResult<Value> {
         let (name, program) = (&binding.name.value, short_text(&written.value));
         let help = format!("{fix}: `let {name} = output(\"{program}{suffix}\")`");
         let host = host.to_string();
-        SpannedError::from(PlanErrorKind::Output {
-            host,
-            problem,
-            help,
-        })
-        .at(binding.value.span)
+        SpannedError::from(PlanErrorKind::Output { host, problem, help }).at(binding.value.span)
     };
     match end {
         ProgramEnd::Succeeded { output } if output.len() > OUTPUT_LIMIT => Err(unusable(
@@ -108,25 +93,17 @@ fn read_let(scope: &EvalScope<'_>, binding: &Let) -> PlanResult<Value> {
             "print only what you need",
             " | head -n 1",
         )),
-        ProgramEnd::Succeeded { output } => output_text(output)
-            .map(|text| Value::Text(text.to_owned()))
-            .ok_or_else(|| {
-                unusable(
-                    "printed something that isn't text".to_owned(),
-                    "encode it",
-                    " | base64",
-                )
-            }),
-        ProgramEnd::Failed { .. } => Err(unusable(
-            end.to_string(),
-            "if it may fail, add a default",
-            " || echo none",
-        )),
-        ProgramEnd::TimedOut => Err(unusable(
-            end.to_string(),
-            "do slow work in a step, and only read here",
-            "",
-        )),
+        ProgramEnd::Succeeded { output } => {
+            output_text(output).map(|text| Value::Text(text.to_owned())).ok_or_else(|| {
+                unusable("printed something that isn't text".to_owned(), "encode it", " | base64")
+            })
+        }
+        ProgramEnd::Failed { .. } => {
+            Err(unusable(end.to_string(), "if it may fail, add a default", " || echo none"))
+        }
+        ProgramEnd::TimedOut => {
+            Err(unusable(end.to_string(), "do slow work in a step, and only read here", ""))
+        }
     }
 }
 

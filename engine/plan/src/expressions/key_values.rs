@@ -16,10 +16,7 @@ pub(crate) fn name(written: &str) -> PlanResult<KeyName> {
         Ok(key) => Ok(key),
         Err(error) => refuse(
             error.to_string(),
-            format!(
-                "write the key as {keys} prints it",
-                keys = KEYS.with("list")
-            ),
+            format!("write the key as {keys} prints it", keys = KEYS.with("list")),
         ),
     }
 }

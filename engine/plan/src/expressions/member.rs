@@ -63,10 +63,7 @@ pub(crate) fn check_config_is_read(spec: &MemberSpec, facts: &HostFacts) -> Plan
         .into());
     }
     let files = &spec.settings_files;
-    let next_start = facts
-        .services
-        .get(&spec.unit)
-        .and_then(|s| s.next_start.as_ref());
+    let next_start = facts.services.get(&spec.unit).and_then(|s| s.next_start.as_ref());
     if files.is_empty()
         || files.contains(&spec.config)
         || next_start.is_some_and(|next| next.files.contains(&spec.config))
@@ -137,18 +134,14 @@ pub(crate) fn binary(spec: &MemberSpec, facts: Option<&HostFacts>, name: &str) -
             format!("{dir}/{name}")
         }
         (_, Some(tool)) => tool.path.clone(),
-        (dir, None) => format!(
-            "{}/{name}",
-            dir.as_deref().unwrap_or(etcd_packages::BIN_DIR)
-        ),
+        (dir, None) => format!("{}/{name}", dir.as_deref().unwrap_or(etcd_packages::BIN_DIR)),
     }
 }
 
 /// Where a directory comes in the search for a member's binaries.
 pub(crate) fn search_rank(spec: &MemberSpec, dir: &str) -> usize {
     let mut dirs = spec.bin_dir.as_deref().into_iter().chain(PATH_DIRS);
-    dirs.position(|searched| searched == dir)
-        .unwrap_or(usize::MAX)
+    dirs.position(|searched| searched == dir).unwrap_or(usize::MAX)
 }
 
 /// Where `install etcd` puts the binaries of a release archive.
@@ -172,9 +165,7 @@ pub(crate) fn why_version_is_unknown(spec: &MemberSpec, facts: &HostFacts) -> Op
     if facts.pod_image(&spec.unit).is_some() {
         return None;
     }
-    facts
-        .binaries
-        .why_unknown(installed_etcd(spec, facts), &spec.host)
+    facts.binaries.why_unknown(installed_etcd(spec, facts), &spec.host)
 }
 
 fn installed_etcd<'a>(spec: &MemberSpec, facts: &'a HostFacts) -> Option<&'a Tool> {
@@ -190,11 +181,7 @@ fn installed_etcd<'a>(spec: &MemberSpec, facts: &'a HostFacts) -> Option<&'a Too
 /// The value for `--initial-cluster`: `name=url` of every member.
 pub(crate) fn initial_cluster<'a>(members: impl Iterator<Item = &'a MemberSpec>) -> String {
     members
-        .flat_map(|m| {
-            m.peer_urls()
-                .into_iter()
-                .map(|url| format!("{}={url}", m.name))
-        })
+        .flat_map(|m| m.peer_urls().into_iter().map(|url| format!("{}={url}", m.name)))
         .collect::<Vec<_>>()
         .join(",")
 }

@@ -9,14 +9,8 @@ use crate::eval::EvalScope;
 use crate::value::Value;
 
 /// The fields of `member` that only a member that responds has.
-pub(crate) const REPORTED: [&str; 6] = [
-    "db_size",
-    "db_size_in_use",
-    "quota",
-    "version",
-    "raft_index",
-    "alarm",
-];
+pub(crate) const REPORTED: [&str; 6] =
+    ["db_size", "db_size_in_use", "quota", "version", "raft_index", "alarm"];
 
 const ROLE: &str = "role";
 
@@ -30,10 +24,7 @@ const TLS_FILES: [(&str, &str); 5] = [
 ];
 
 pub(crate) fn field_names() -> impl Iterator<Item = &'static str> {
-    REPORTED
-        .into_iter()
-        .chain([ROLE])
-        .chain(TLS_FILES.map(|(field, _)| field))
+    REPORTED.into_iter().chain([ROLE]).chain(TLS_FILES.map(|(field, _)| field))
 }
 
 /// None unless `name` is one of the [`field_names`].
@@ -57,10 +48,8 @@ pub(crate) fn field(scope: &EvalScope<'_>, spec: &MemberSpec, name: &str) -> Opt
 
 fn tls_file(scope: &EvalScope<'_>, spec: &MemberSpec, file: &str) -> Value {
     let certificate = file.replace(".key", ".crt");
-    let is_used = spec
-        .certificate_files()
-        .iter()
-        .any(|(_, path)| *path == spec.pki_file(&certificate));
+    let is_used =
+        spec.certificate_files().iter().any(|(_, path)| *path == spec.pki_file(&certificate));
     // Before the probe, the inventory may not say that the member has TLS.
     if scope.view.is_some() && !is_used {
         return Value::Unknown(format!(
@@ -69,10 +58,9 @@ fn tls_file(scope: &EvalScope<'_>, spec: &MemberSpec, file: &str) -> Value {
         ));
     }
     Value::Text(match (file, spec.self_signed(&certificate)) {
-        ("ca.crt", _) => spec
-            .self_signed("server.crt")
-            .cloned()
-            .unwrap_or_else(|| spec.pki_file(file)),
+        ("ca.crt", _) => {
+            spec.self_signed("server.crt").cloned().unwrap_or_else(|| spec.pki_file(file))
+        }
         (_, Some(own)) if file == certificate => own.clone(),
         (_, Some(own)) => own.replace("/cert.pem", "/key.pem"),
         (_, None) => spec.pki_file(file),
@@ -91,9 +79,7 @@ pub(crate) fn setting(scope: &EvalScope<'_>, name: &str) -> PlanResult<Value> {
     let setting = HostValue::Setting(flag(name)?);
     match scope.observed.or(scope.view).zip(scope.host) {
         Some((view, host)) => Value::from_reading(setting.read(host, view)),
-        None => Ok(Value::Unknown(
-            "the member's settings can't be read".to_owned(),
-        )),
+        None => Ok(Value::Unknown("the member's settings can't be read".to_owned())),
     }
 }
 

@@ -51,12 +51,7 @@ pub(crate) enum Field {
     Boot,
 }
 
-const OF_DATA: [Field; 4] = [
-    Field::Size,
-    Field::SizeInUse,
-    Field::RaftIndex,
-    Field::Alarm,
-];
+const OF_DATA: [Field; 4] = [Field::Size, Field::SizeInUse, Field::RaftIndex, Field::Alarm];
 const OF_PROCESS: [Field; 3] = [Field::Quota, Field::Version, Field::Role];
 
 impl Subject {
@@ -119,12 +114,7 @@ pub(crate) struct Cause {
 
 impl Cause {
     pub(crate) const fn new(line: Span, step: usize) -> Self {
-        Self {
-            line,
-            step,
-            is_predicted: false,
-            lacks_promise: false,
-        }
+        Self { line, step, is_predicted: false, lacks_promise: false }
     }
 }
 
@@ -246,10 +236,7 @@ impl Outdated {
         self.add(changed.iter().cloned(), change.cause);
         if change.reach == CommandReach::Anything {
             let of_members = within_reach_of(host, observed);
-            let cause = Cause {
-                lacks_promise: true,
-                ..change.cause
-            };
+            let cause = Cause { lacks_promise: true, ..change.cause };
             self.add(of_members.iter().cloned(), cause);
             changed.extend(of_members);
         }
@@ -306,10 +293,7 @@ impl Outdated {
         let mut flags = BTreeSet::new();
         for view in [observed, predicted] {
             let processes = view.facts(host).map(|facts| &facts.etcd_processes);
-            let settings = processes
-                .into_iter()
-                .flatten()
-                .flat_map(|p| p.settings.iter());
+            let settings = processes.into_iter().flatten().flat_map(|p| p.settings.iter());
             flags.extend(settings.map(|(flag, _)| flag.trim_start_matches("experimental-")));
         }
         for flag in flags {
@@ -328,10 +312,7 @@ impl Outdated {
         match (self.causes.get(&subject), is_other) {
             (None, true) => {
                 let is_predicted = true;
-                let cause = Cause {
-                    is_predicted,
-                    ..cause
-                };
+                let cause = Cause { is_predicted, ..cause };
                 Arc::make_mut(&mut self.causes).insert(subject, cause);
             }
             (Some(old), false) if old.is_predicted => {
@@ -352,11 +333,9 @@ fn unpredicted(change: &PlannedChange<'_>, resource: Resource<'_>, view: &View) 
         all
     };
     match resource {
-        Resource::Scratch { .. }
-        | Resource::LocalFile {
-            usage: LocalUse::ReadBackup,
-            ..
-        } => Vec::new(),
+        Resource::Scratch { .. } | Resource::LocalFile { usage: LocalUse::ReadBackup, .. } => {
+            Vec::new()
+        }
         Resource::LocalFile { .. } => vec![Subject::Commands(Some(HostName::here()))],
         Resource::System(SystemChange::Reboot) => {
             [on_host, Subject::fields([host], &[Field::Boot])].concat()
@@ -364,14 +343,10 @@ fn unpredicted(change: &PlannedChange<'_>, resource: Resource<'_>, view: &View) 
         Resource::File { .. }
         | Resource::Service { .. }
         | Resource::System(_)
-        | Resource::DataDir {
-            change: DataDirChange::MovedTo(_),
-            ..
-        } => on_host,
-        Resource::DataDir {
-            change: DataDirChange::Archived,
-            ..
-        } => [on_host, Subject::fields([host], &OF_DATA)].concat(),
+        | Resource::DataDir { change: DataDirChange::MovedTo(_), .. } => on_host,
+        Resource::DataDir { change: DataDirChange::Archived, .. } => {
+            [on_host, Subject::fields([host], &OF_DATA)].concat()
+        }
         Resource::DataDir { .. } => [in_cluster(&OF_DATA), vec![Subject::Key(None)]].concat(),
         Resource::Cluster(ClusterChange::Defragment { member, .. }) => {
             let sizes = Subject::fields([member], &[Field::Size, Field::SizeInUse]);
@@ -387,12 +362,7 @@ fn unpredicted(change: &PlannedChange<'_>, resource: Resource<'_>, view: &View) 
                 Some(_) => in_cluster(&[Field::RaftIndex]),
                 None => in_cluster(&[Field::RaftIndex, Field::Size, Field::SizeInUse]),
             };
-            all.extend(
-                restore
-                    .keys
-                    .iter()
-                    .map(|k| Subject::Key(Some(k.key.clone()))),
-            );
+            all.extend(restore.keys.iter().map(|k| Subject::Key(Some(k.key.clone()))));
             all
         }
         Resource::Unknown if change.reach == CommandReach::Host => on_host,

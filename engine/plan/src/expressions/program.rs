@@ -49,9 +49,7 @@ pub(crate) fn script(
     let mut script = Script::default();
     script.text = program_text(scope, program, givers, &mut script)?;
     let check = call.arguments.get("check");
-    script.check = check
-        .map(|node| program_text(scope, node, givers, &mut script))
-        .transpose()?;
+    script.check = check.map(|node| program_text(scope, node, givers, &mut script)).transpose()?;
     script.late.gives = gives(call).and_then(given_name).map(str::to_owned);
     script.late.gives_secret = call.arguments.contains_key("as");
     for (name, node) in &call.variables {
@@ -128,10 +126,7 @@ fn input(
 pub(crate) fn program(scope: &EvalScope<'_>, node: &Node<Expr>) -> PlanResult<Program> {
     let mut values = Script::default();
     let script = program_text(scope, node, &Givers::new(), &mut values)?;
-    Ok(Program {
-        script,
-        env: values.env,
-    })
+    Ok(Program { script, env: values.env })
 }
 
 /// Turns `"rm {path}"` into `rm "${RUNBOOK_1}"` and sets `RUNBOOK_1`, so that the shell never
@@ -164,10 +159,7 @@ fn program_text(
                     out.push_str(etcdctl::COMMAND);
                     continue;
                 }
-                let name = format!(
-                    "RUNBOOK_{}",
-                    values.env.len() + values.late.inputs.len() + 1
-                );
+                let name = format!("RUNBOOK_{}", values.env.len() + values.late.inputs.len() + 1);
                 out.push_str(&place.quoting.reference(&name));
                 if let Some(input) = input(scope, inner, &name, givers)? {
                     check_any_value(&input.name, &place).map_err(fail)?;
@@ -204,14 +196,12 @@ fn check_value(value: &str, place: &Place) -> Result<(), PlanErrorKind> {
         return Ok(());
     };
     let (effect, advice) = match &place.inner {
-        _ if place.allowed == Allowed::Integer => (
-            "the shell would evaluate it as an expression".to_owned(),
-            "pass a number".to_owned(),
-        ),
-        Some(shell) => (
-            format!("`{}` would read it as shell code", shell.name()),
-            shell.advice("VALUE"),
-        ),
+        _ if place.allowed == Allowed::Integer => {
+            ("the shell would evaluate it as an expression".to_owned(), "pass a number".to_owned())
+        }
+        Some(shell) => {
+            (format!("`{}` would read it as shell code", shell.name()), shell.advice("VALUE"))
+        }
         None => (
             "the shell would use it as a pattern".to_owned(),
             "assign the `${...}` to a variable first, without quotes around it".to_owned(),

@@ -39,17 +39,10 @@ impl Secret {
             let cost = scrypt::Params::new(LOG_COST, 8, 1).unwrap_or_default();
             let mut hash = [0; 2];
             // INVARIANT: it fails only if the output is empty or huge.
-            let _ = scrypt::scrypt(
-                self.text.expose().as_bytes(),
-                salt.as_bytes(),
-                &cost,
-                &mut hash,
-            );
+            let _ =
+                scrypt::scrypt(self.text.expose().as_bytes(), salt.as_bytes(), &cost, &mut hash);
             hex::encode(hash)
         });
-        SecretUse {
-            parameter: self.name.clone(),
-            fingerprint: fingerprint.clone(),
-        }
+        SecretUse { parameter: self.name.clone(), fingerprint: fingerprint.clone() }
     }
 }

@@ -99,10 +99,9 @@ pub(crate) fn select(
         }
         "gone" => hosts.into_iter().filter(|h| is_gone(h, view)).collect(),
         "remaining" if hosts.iter().all(|h| is_gone(h, view)) || has_unseen_voters(view) => hosts,
-        "remaining" => hosts
-            .into_iter()
-            .filter(|h| !is_gone(h, view) || status(h, view).is_some())
-            .collect(),
+        "remaining" => {
+            hosts.into_iter().filter(|h| !is_gone(h, view) || status(h, view).is_some()).collect()
+        }
         "blank" => hosts
             .into_iter()
             .filter(|h| view.installation(h).is_some_and(|found| found.is_blank()))
@@ -114,31 +113,17 @@ pub(crate) fn select(
             .filter(|h| may_write(h, view) && has_data_after_stop(h, view))
             .collect(),
         "listed" if view.cluster.membership().is_none() => hosts,
-        "listed" => hosts
-            .into_iter()
-            .filter(|h| listed_member(h, view).is_some())
-            .collect(),
+        "listed" => hosts.into_iter().filter(|h| listed_member(h, view).is_some()).collect(),
         "unlisted" if view.cluster.membership().is_none() => Vec::new(),
-        "unlisted" => hosts
-            .into_iter()
-            .filter(|h| listed_member(h, view).is_none())
-            .collect(),
+        "unlisted" => hosts.into_iter().filter(|h| listed_member(h, view).is_none()).collect(),
         "moved" => hosts
             .into_iter()
-            .filter(|h| {
-                view.specs
-                    .get(h)
-                    .is_some_and(|m| !m.former_addresses.is_empty())
-            })
+            .filter(|h| view.specs.get(h).is_some_and(|m| !m.former_addresses.is_empty()))
             .collect(),
-        API_SERVERS => hosts
-            .into_iter()
-            .filter(|h| has_api_server(h, view))
-            .collect(),
-        "unpatched" => hosts
-            .into_iter()
-            .filter(|h| view.facts(h).is_none_or(has_upgrades))
-            .collect(),
+        API_SERVERS => hosts.into_iter().filter(|h| has_api_server(h, view)).collect(),
+        "unpatched" => {
+            hosts.into_iter().filter(|h| view.facts(h).is_none_or(has_upgrades)).collect()
+        }
         "furthest" => furthest(&hosts, view).into_iter().collect(),
         _ => best(&hosts, view).into_iter().collect(),
     })
@@ -155,11 +140,7 @@ fn is_unready(host: &HostName, view: &View) -> bool {
 fn may_write(host: &HostName, view: &View) -> bool {
     let runs = |host: &HostName| {
         view.is_meant_to_run(host)
-            && !view
-                .cluster
-                .members
-                .get(host)
-                .is_some_and(MemberProbe::is_down)
+            && !view.cluster.members.get(host).is_some_and(MemberProbe::is_down)
     };
     let running = view.specs.keys().filter(|other| runs(other)).count();
     runs(host) && (view.is_led(host) || running >= quorum(view.quorum().voters))
@@ -176,8 +157,7 @@ fn has_data_after_stop(host: &HostName, view: &View) -> bool {
         let both = stored.log.as_ref().zip(stored.sound_database());
         both.is_some_and(|(log, database)| log.damage.is_none() && log.continues(database))
     };
-    view.stored_data(host)
-        .map_or_else(|| view.is_read_in_run(host), is_complete)
+    view.stored_data(host).map_or_else(|| view.is_read_in_run(host), is_complete)
 }
 
 /// True if that is unknown: a host must not be passed over silently.
@@ -186,10 +166,7 @@ fn has_upgrades(facts: &HostFacts) -> bool {
         !ETCD_PACKAGES.contains(&name.as_str())
             && matches!(facts.packages.get(name), Some(Some(old)) if old != new)
     };
-    facts
-        .upgrades
-        .as_ref()
-        .is_none_or(|all| all.iter().any(is_newer))
+    facts.upgrades.as_ref().is_none_or(|all| all.iter().any(is_newer))
 }
 
 fn is_gone(host: &HostName, view: &View) -> bool {
@@ -213,8 +190,7 @@ pub(crate) fn may_have_api_server(host: &HostName, view: Option<&View>) -> bool 
 }
 
 fn has_api_server(host: &HostName, view: &View) -> bool {
-    view.facts(host)
-        .is_some_and(|facts| facts.installed_api_server().is_some())
+    view.facts(host).is_some_and(|facts| facts.installed_api_server().is_some())
 }
 
 fn status<'a>(host: &HostName, view: &'a View) -> Option<&'a MemberStatus> {
@@ -268,20 +244,14 @@ fn only_host(saved: &SavedPlan) -> Option<HostName> {
     let is_once = |action: &Action| {
         matches!(
             action,
-            Action::ChangeCluster {
-                change: ClusterChange::Auth { .. },
-                ..
-            } | Action::Download {
-                source: DownloadSource::SnapshotWithout(_),
-                ..
-            } | Action::RestoreKeys { .. }
+            Action::ChangeCluster { change: ClusterChange::Auth { .. }, .. }
+                | Action::Download { source: DownloadSource::SnapshotWithout(_), .. }
+                | Action::RestoreKeys { .. }
         )
     };
     let mut work = saved.plan.steps().flat_map(|step| &step.work);
     Some(
-        work.find(|work| work.actions.iter().any(|planned| is_once(&planned.action)))?
-            .host
-            .clone(),
+        work.find(|work| work.actions.iter().any(|planned| is_once(&planned.action)))?.host.clone(),
     )
 }
 
@@ -324,13 +294,9 @@ mod tests {
     fn only_unreachable_hosts_are_gone() {
         let host = |name: &str| HostName::new(name);
         let mut view = View::default();
-        let unreachable = HostError::Unreachable {
-            host: host("etcd1"),
-            detail: "no route to host".to_owned(),
-        };
-        let running = HostError::SudoPassword {
-            host: host("etcd2"),
-        };
+        let unreachable =
+            HostError::Unreachable { host: host("etcd1"), detail: "no route to host".to_owned() };
+        let running = HostError::SudoPassword { host: host("etcd2") };
         view.hosts.insert(host("etcd1"), Err(unreachable));
         view.hosts.insert(host("etcd2"), Err(running));
         let hosts = vec![host("etcd1"), host("etcd2"), host("etcd3")];

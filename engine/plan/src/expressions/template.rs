@@ -41,14 +41,8 @@ pub(crate) const UNIT_TEMPLATE: &str = "etcd.service.j2";
 
 /// Used if the runbook has no templates of these names.
 const BUILT_IN: [(&str, &str); 2] = [
-    (
-        CONFIG_TEMPLATE,
-        include_str!("../../../../playbooks/templates/etcd.conf.j2"),
-    ),
-    (
-        UNIT_TEMPLATE,
-        include_str!("../../../../playbooks/templates/etcd.service.j2"),
-    ),
+    (CONFIG_TEMPLATE, include_str!("../../../../playbooks/templates/etcd.conf.j2")),
+    (UNIT_TEMPLATE, include_str!("../../../../playbooks/templates/etcd.service.j2")),
 ];
 
 /// What a template can use: parameters, the host, its member, the run.
@@ -85,15 +79,11 @@ impl Context {
         let mut outer: BTreeMap<_, _> = scope.values.iter().collect();
         outer.extend(scope.host_parameters().into_iter().flatten());
         let outer = outer.into_iter().chain(&own);
-        for (name, value) in outer
-            .filter(|(name, _)| !on.locals.contains_key(*name))
-            .chain(on.locals)
+        for (name, value) in
+            outer.filter(|(name, _)| !on.locals.contains_key(*name)).chain(on.locals)
         {
             if let (Some(target), Value::Hosts(hosts)) = (name.strip_suffix(ALL_HOSTS), value) {
-                values.insert(
-                    target.to_owned(),
-                    template_hosts::describe(on, hosts, text)?,
-                );
+                values.insert(target.to_owned(), template_hosts::describe(on, hosts, text)?);
             } else if let Value::Secret(secret) = value {
                 if used.contains(name) {
                     secrets.insert(name.clone(), secret.clone());
@@ -144,10 +134,8 @@ fn check_fields_are_current(scope: &EvalScope<'_>, host: &HostName, text: &str) 
     }
     let env = Environment::new();
     let template = env.template_from_str(text);
-    let names: BTreeSet<_> = template
-        .iter()
-        .flat_map(|template| template.undeclared_variables(true))
-        .collect();
+    let names: BTreeSet<_> =
+        template.iter().flat_map(|template| template.undeclared_variables(true)).collect();
     for name in names {
         // Methods count as fields, as in `member.version.split`.
         let field: Vec<_> = name.split('.').take(2).collect();
@@ -160,24 +148,16 @@ fn check_fields_are_current(scope: &EvalScope<'_>, host: &HostName, text: &str) 
 }
 
 pub(crate) fn mentions_field(text: &str, name: &str) -> bool {
-    ['.', '"', '\'']
-        .iter()
-        .any(|before| text.contains(&format!("{before}{name}")))
+    ['.', '"', '\''].iter().any(|before| text.contains(&format!("{before}{name}")))
 }
 
 /// The text of a template, by its name in the runbook.
 pub(crate) fn find<'a>(runbook: &'a CheckedRunbook, name: &str) -> PlanResult<&'a str> {
     let found = runbook.templates().iter().find(|source| {
         source.name == name
-            || source
-                .name
-                .strip_suffix(name)
-                .is_some_and(|rest| rest.ends_with(['/', ':']))
+            || source.name.strip_suffix(name).is_some_and(|rest| rest.ends_with(['/', ':']))
     });
-    let exact = runbook
-        .templates()
-        .iter()
-        .find(|source| source.name == name);
+    let exact = runbook.templates().iter().find(|source| source.name == name);
     let found = exact.or(found).map(|source| source.text.as_str());
     let built_in = || BUILT_IN.iter().find(|(known, _)| *known == name);
     found.or_else(|| Some(built_in()?.1)).ok_or_else(|| {
@@ -202,10 +182,7 @@ pub(crate) fn sets_variable(name: &str) -> bool {
 pub(crate) fn used_names(text: &str) -> BTreeSet<String> {
     let env = Environment::new();
     let template = env.template_from_str(text);
-    template
-        .iter()
-        .flat_map(|t| t.undeclared_variables(false))
-        .collect()
+    template.iter().flat_map(|t| t.undeclared_variables(false)).collect()
 }
 
 /// Evaluates what a call passes to its template. `m.name` becomes an entry of the map `m`.
@@ -223,9 +200,8 @@ pub(crate) fn locals(scope: &EvalScope<'_>, call: &Call) -> PlanResult<BTreeMap<
             locals.insert(name.clone(), value);
             continue;
         };
-        if let Value::Map(fields) = locals
-            .entry(owner.to_owned())
-            .or_insert_with(|| Value::Map(Arc::default()))
+        if let Value::Map(fields) =
+            locals.entry(owner.to_owned()).or_insert_with(|| Value::Map(Arc::default()))
         {
             Arc::make_mut(fields).insert(field.to_owned(), value);
         }
@@ -256,10 +232,7 @@ pub(crate) fn file_content(
             None => text,
         }));
     }
-    let Context {
-        mut values,
-        secrets,
-    } = context;
+    let Context { mut values, secrets } = context;
     let used = used_names(text);
     values.retain(|name, _| used.contains(name));
     let mut file = SecretFile {
@@ -318,10 +291,7 @@ fn render_text(
     let mut env = Environment::new();
     env.set_undefined_behavior(UndefinedBehavior::Strict);
     env.set_auto_escape_callback(|_| AutoEscape::None);
-    let syntax = SyntaxConfig::builder()
-        .trim_blocks(true)
-        .keep_trailing_newline(true)
-        .build()?;
+    let syntax = SyntaxConfig::builder().trim_blocks(true).keep_trailing_newline(true).build()?;
     env.set_syntax(syntax);
     env.set_fuel(Some(FUEL));
     runbook_inventory::add_ansible_to(&mut env);
@@ -374,9 +344,7 @@ mod tests {
     use super::*;
 
     fn render_with(text: &str, values: Json) -> Result<String, PlanErrorKind> {
-        let Json::Object(values) = values else {
-            panic!("the values must be an object")
-        };
+        let Json::Object(values) = values else { panic!("the values must be an object") };
         let secrets = BTreeMap::new();
         render("t.j2", text, "h1", &Context { values, secrets }).map_err(|p| *p.kind)
     }
@@ -399,40 +367,22 @@ mod tests {
         assert!(missing.to_string().contains("undefined"), "{missing}");
         let text = "{% for a in range(9999) %}{% for b in range(9999) %}{% endfor %}{% endfor %}";
         let endless = render_with(text, serde_json::json!({})).unwrap_err();
-        assert!(
-            endless.to_string().contains("more than 1000000 steps"),
-            "{endless}"
-        );
+        assert!(endless.to_string().contains("more than 1000000 steps"), "{endless}");
     }
 
     #[test]
     fn has_the_filters_of_ansible_and_the_methods_of_python() {
         let values = json!({"url": "https://a:2379", "names": ["b", "a"], "m": {"k": [1, true]}});
         for (expression, expected) in [
-            (
-                "['false', 'No', 'off', '0', '', 0] | map('bool') | select | list | length",
-                "0",
-            ),
-            (
-                "['true', 'yes', 'on', '1', 'a', 2] | map('bool') | reject | list | length",
-                "0",
-            ),
+            ("['false', 'No', 'off', '0', '', 0] | map('bool') | select | list | length", "0"),
+            ("['true', 'yes', 'on', '1', 'a', 2] | map('bool') | reject | list | length", "0"),
             (r"url | regex_replace('^.*//(.*):.*$', '\\1')", "a"),
-            (
-                "names | map('regex_replace', '$', ':1') | join(',')",
-                "b:1,a:1",
-            ),
+            ("names | map('regex_replace', '$', ':1') | join(',')", "b:1,a:1"),
             ("m | to_json", r#"{"k": [1, true]}"#),
-            (
-                "m | to_nice_json(indent=1)",
-                "{\n \"k\": [\n  1,\n  true\n ]\n}",
-            ),
+            ("m | to_nice_json(indent=1)", "{\n \"k\": [\n  1,\n  true\n ]\n}"),
             ("['<'] | tojson", r#"["\u003c"]"#),
             ("m | to_yaml", "k: [1, true]\n"),
-            (
-                "['a\\nb', 1e20] | to_yaml(width=5)",
-                "[\"a\\nb\", 1.0e+20]\n",
-            ),
+            ("['a\\nb', 1e20] | to_yaml(width=5)", "[\"a\\nb\", 1.0e+20]\n"),
             (
                 "[{'a': 'no', 'b': {'c': [url]}}] | to_nice_yaml",
                 "-   a: 'no'\n    b:\n        c:\n        - https://a:2379\n",
@@ -480,10 +430,7 @@ mod tests {
         }
         for name in PYTHON_METHODS.split(' ') {
             let mut owners = ["'a'", "dict()"].into_iter();
-            assert!(
-                owners.any(|owner| is_known(format!("{owner}.{name}()"))),
-                "{name}"
-            );
+            assert!(owners.any(|owner| is_known(format!("{owner}.{name}()"))), "{name}");
         }
     }
 
@@ -494,9 +441,6 @@ mod tests {
             secrets: BTreeMap::from([("password".to_owned(), Secret::new("password", "x"))]),
         };
         let refused = render("t.j2", "{{ password }}", "h1", &context);
-        assert!(matches!(
-            refused.map_err(|p| *p.kind),
-            Err(PlanErrorKind::SecretShown { .. })
-        ));
+        assert!(matches!(refused.map_err(|p| *p.kind), Err(PlanErrorKind::SecretShown { .. })));
     }
 }

@@ -30,11 +30,7 @@ pub(crate) fn variable_by_host(
     parameter: &Node<Expr>,
 ) -> PlanResult<value::Value> {
     let mut by_host = IndexMap::new();
-    for (_, target) in call
-        .variables
-        .iter()
-        .filter(|(name, _)| name.ends_with(ALL_HOSTS))
-    {
+    for (_, target) in call.variables.iter().filter(|(name, _)| name.ends_with(ALL_HOSTS)) {
         for host in eval_hosts(scope, target)? {
             if unset_variable(scope, parameter, std::slice::from_ref(&host)).is_none() {
                 let value = scope.on_host(&host, |scope| eval(scope, parameter))?;
@@ -50,9 +46,8 @@ pub(crate) fn describe(on: &TemplateHost<'_>, names: &[HostName], text: &str) ->
     let mut all = Vec::new();
     for name in names {
         let spec = on.view.specs.get(name);
-        let mut fields = spec
-            .map(|spec| member::fields(spec, on.view.facts(name)))
-            .unwrap_or_default();
+        let mut fields =
+            spec.map(|spec| member::fields(spec, on.view.facts(name))).unwrap_or_default();
         let address = hosts::address(on.scope.inventory, on.scope.connection, name)?;
         fields.insert("name".to_owned(), name.as_str().into());
         fields.insert("address".to_owned(), address.into());
@@ -80,16 +75,11 @@ pub(crate) fn describe(on: &TemplateHost<'_>, names: &[HostName], text: &str) ->
 pub(crate) fn with_hosts(values: &Map<String, Json>) -> Value {
     let convert = |value: &Json| match value[TARGET].as_array() {
         Some(hosts) => Value::from(
-            hosts
-                .iter()
-                .map(|fields| Value::from_object(Host(fields.clone())))
-                .collect::<Vec<_>>(),
+            hosts.iter().map(|fields| Value::from_object(Host(fields.clone()))).collect::<Vec<_>>(),
         ),
         None => Value::from(Serde(value)),
     };
-    let entries = values
-        .iter()
-        .map(|(name, value)| (name.clone(), convert(value)));
+    let entries = values.iter().map(|(name, value)| (name.clone(), convert(value)));
     Value::from(entries.collect::<BTreeMap<_, _>>())
 }
 

@@ -96,9 +96,7 @@ impl Value {
         Some(match json {
             Json::Null => Value::Unset,
             Json::Bool(b) => Value::Bool(*b),
-            Json::Number(n) => n
-                .as_i64()
-                .map_or_else(|| Value::Text(n.to_string()), Value::Int),
+            Json::Number(n) => n.as_i64().map_or_else(|| Value::Text(n.to_string()), Value::Int),
             Json::String(text) => Value::Text(text.clone()),
             Json::Array(items) => {
                 let items = items.iter().map(Value::from_member_field);
@@ -117,21 +115,15 @@ impl Value {
             Value::Bytes(n) => n.to_string(),
             Value::Duration(ms) => duration_text(*ms),
             Value::Text(text) => text.clone(),
-            Value::List(items) => items
-                .iter()
-                .map(Value::text)
-                .collect::<Option<Vec<_>>>()?
-                .join(","),
+            Value::List(items) => {
+                items.iter().map(Value::text).collect::<Option<Vec<_>>>()?.join(",")
+            }
             Value::Map(entries) => entries
                 .iter()
                 .map(|(name, value)| Some(format!("{name}={}", value.text()?)))
                 .collect::<Option<Vec<_>>>()?
                 .join(","),
-            Value::Hosts(hosts) => hosts
-                .iter()
-                .map(HostName::as_str)
-                .collect::<Vec<_>>()
-                .join(","),
+            Value::Hosts(hosts) => hosts.iter().map(HostName::as_str).collect::<Vec<_>>().join(","),
             Value::Snapshot(path) => path.clone(),
             Value::Unset | Value::Secret(_) | Value::Unknown(_) => return None,
         })
@@ -176,12 +168,9 @@ impl Value {
             Value::Bool(b) => Json::from(*b),
             Value::Int(n) => Json::from(*n),
             Value::Bytes(n) => Json::from(*n),
-            Value::List(items) => Json::Array(
-                items
-                    .iter()
-                    .map(Value::to_json)
-                    .collect::<Option<Vec<_>>>()?,
-            ),
+            Value::List(items) => {
+                Json::Array(items.iter().map(Value::to_json).collect::<Option<Vec<_>>>()?)
+            }
             Value::Map(entries) => Json::Object(
                 entries
                     .iter()
@@ -315,9 +304,9 @@ fn parse(name: &str, text: &str, ty: &Type) -> Option<Value> {
         Type::Int => literal::int(text).map(Value::Int),
         Type::RevisionOf(_) => literal::int(text).filter(|n| *n >= 1).map(Value::Int),
         Type::Mode => literal::mode(text).map(Value::Mode),
-        Type::Bytes => literal::bytes(text)
-            .or_else(|| literal::int(text)?.try_into().ok())
-            .map(Value::Bytes),
+        Type::Bytes => {
+            literal::bytes(text).or_else(|| literal::int(text)?.try_into().ok()).map(Value::Bytes)
+        }
         Type::Duration => literal::duration(text).map(Value::Duration),
         Type::Secret => Some(Value::Secret(Secret::new(name, text))),
         Type::Text => has_no_nul.then(|| Value::Text(text.to_owned())),
@@ -332,10 +321,7 @@ fn parse(name: &str, text: &str, ty: &Type) -> Option<Value> {
         Type::Host | Type::HostOf(_) => (!text.is_empty()).then(|| Value::Text(text.to_owned())),
         Type::Version => literal::is_version(text).then(|| Value::Text(text.to_owned())),
         Type::Sha256 => literal::is_sha256(text).then(|| Value::Text(text.to_ascii_lowercase())),
-        Type::Enum(words) => words
-            .iter()
-            .any(|w| w == text)
-            .then(|| Value::Text(text.to_owned())),
+        Type::Enum(words) => words.iter().any(|w| w == text).then(|| Value::Text(text.to_owned())),
         Type::List(of) => text
             .split(',')
             .map(str::trim)
@@ -347,9 +333,7 @@ fn parse(name: &str, text: &str, ty: &Type) -> Option<Value> {
             .map(Value::List),
         Type::Map(_) => read_value(
             name,
-            &runbook_inventory::parse_yaml_as_written(text)
-                .ok()
-                .filter(Json::is_object)?,
+            &runbook_inventory::parse_yaml_as_written(text).ok().filter(Json::is_object)?,
             ty,
         ),
         Type::Optional(of) => parse(name, text, of),
@@ -358,16 +342,11 @@ fn parse(name: &str, text: &str, ty: &Type) -> Option<Value> {
 }
 
 fn is_url(text: &str) -> bool {
-    let Some(rest) = text
-        .strip_prefix("https://")
-        .or_else(|| text.strip_prefix("http://"))
-    else {
+    let Some(rest) = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://")) else {
         return false;
     };
     !rest.is_empty()
-        && !rest
-            .chars()
-            .any(|c| c.is_control() || c.is_whitespace() || "\"'<>\\^`{|}".contains(c))
+        && !rest.chars().any(|c| c.is_control() || c.is_whitespace() || "\"'<>\\^`{|}".contains(c))
 }
 
 #[cfg(test)]
@@ -395,26 +374,14 @@ mod tests {
             ("5", Type::Duration, None),
             ("", Type::Path, None),
             ("a\nb", Type::Path, None),
-            (
-                "2026-12-17T10:00Z",
-                Type::Backup,
-                Some(Value::Text("2026-12-17T10:00Z".into())),
-            ),
+            ("2026-12-17T10:00Z", Type::Backup, Some(Value::Text("2026-12-17T10:00Z".into()))),
             // Without a time zone, it isn't a time.
             ("2026-12-17T10:00", Type::Backup, None),
-            (
-                "https://10.0.0.1:2380",
-                Type::Url,
-                Some(Value::Text("https://10.0.0.1:2380".into())),
-            ),
+            ("https://10.0.0.1:2380", Type::Url, Some(Value::Text("https://10.0.0.1:2380".into()))),
             ("ftp://x", Type::Url, None),
             ("3.5.16", Type::Version, Some(Value::Text("3.5.16".into()))),
             ("3.5.x", Type::Version, None),
-            (
-                &"AB".repeat(32),
-                Type::Sha256,
-                Some(Value::Text("ab".repeat(32))),
-            ),
+            (&"AB".repeat(32), Type::Sha256, Some(Value::Text("ab".repeat(32)))),
             ("abc", Type::Sha256, None),
         ];
         for (text, ty, expected) in cases {
@@ -423,10 +390,7 @@ mod tests {
         let hosts = Type::List(Box::new(Type::Host));
         assert_eq!(
             parsed("a, b", &hosts),
-            Some(Value::List(Arc::new([
-                Value::Text("a".into()),
-                Value::Text("b".into())
-            ])))
+            Some(Value::List(Arc::new([Value::Text("a".into()), Value::Text("b".into())])))
         );
     }
 
@@ -446,10 +410,7 @@ mod tests {
         ] {
             let value = parsed(text, &ty).unwrap();
             assert!(value.secrets().map(|secret| &secret.name).eq(names));
-            assert_eq!(
-                (value.to_string(), value.to_json()),
-                ("********, ...".to_owned(), None)
-            );
+            assert_eq!((value.to_string(), value.to_json()), ("********, ...".to_owned(), None));
         }
         assert_eq!(parsed("x", &Type::Map(of())), None);
     }

@@ -27,10 +27,8 @@ pub(crate) fn version_path(scope: &EvalScope<'_>, arguments: &[Node<Expr>]) -> P
             "`{text}` isn't a full version; give all three numbers, as in 3.6.5"
         )));
     }
-    let (Some(view), Some(to)) = (
-        scope.view,
-        wanted.text().as_deref().and_then(Version::parse),
-    ) else {
+    let (Some(view), Some(to)) = (scope.view, wanted.text().as_deref().and_then(Version::parse))
+    else {
         return Ok(Value::Unknown("the members' versions".to_owned()));
     };
     let serving = view.cluster.serving();
@@ -89,9 +87,7 @@ pub(crate) fn newer_minors(
         .min();
     versions.retain(|version| {
         let version = version.text().as_deref().and_then(Version::parse);
-        version
-            .zip(oldest)
-            .is_some_and(|(version, oldest)| version.series() > oldest.series())
+        version.zip(oldest).is_some_and(|(version, oldest)| version.series() > oldest.series())
     });
     Ok(Value::List(versions.into()))
 }

@@ -74,11 +74,7 @@ impl EditedFiles {
     ) -> Option<Excerpt<'a>> {
         let mut files = self.0.borrow_mut();
         let (text, counts) = files.entry((host.clone(), path.to_owned())).or_default();
-        let before = if text == old {
-            *counts
-        } else {
-            LineCounts::new(old)
-        };
+        let before = if text == old { *counts } else { LineCounts::new(old) };
         let (above, below) = unchanged_lines(old, new);
         let [removed, added] =
             [old, new].map(|text| LineCounts::new(&text[above..text.len() - below]));
@@ -108,13 +104,8 @@ impl EditedFiles {
 fn unchanged_lines(old: &str, new: &str) -> (usize, usize) {
     let (old, new) = (old.as_bytes(), new.as_bytes());
     let is_break = |byte: &u8| *byte == b'\n';
-    let same = longest(old.len().min(new.len()), |part| {
-        old[part.clone()] == new[part]
-    });
-    let above = old[..same]
-        .iter()
-        .rposition(is_break)
-        .map_or(0, |at| at + 1);
+    let same = longest(old.len().min(new.len()), |part| old[part.clone()] == new[part]);
+    let above = old[..same].iter().rposition(is_break).map_or(0, |at| at + 1);
     let same = longest(old.len().min(new.len()) - above, |part| {
         let from_end = |length: usize| length - part.end..length - part.start;
         old[from_end(old.len())] == new[from_end(new.len())]

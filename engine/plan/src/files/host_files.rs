@@ -16,19 +16,12 @@ pub(crate) const CONTENT_LIMIT: u64 = runbook_model::patch::SIZE_LIMIT;
 
 /// A runbook file for a plan, with its digest.
 pub fn source_file(name: &str, text: &str) -> Source {
-    Source {
-        name: name.to_owned(),
-        sha256: sha256(text.as_bytes()),
-        text: text.to_owned(),
-    }
+    Source { name: name.to_owned(), sha256: sha256(text.as_bytes()), text: text.to_owned() }
 }
 
 /// A unified diff with the path in its header.
 pub fn diff(path: &str, old: &str, new: &str) -> String {
-    unified_diff(
-        (&format!("{path} (now)"), old),
-        (&format!("{path} (then)"), new),
-    )
+    unified_diff((&format!("{path} (now)"), old), (&format!("{path} (then)"), new))
 }
 
 /// Each side is a name for the header, and a text.
@@ -48,9 +41,7 @@ pub(crate) fn write_file(
     access: Access,
 ) -> ActionDraft {
     let change = match facts.files.get(path) {
-        None => Change::Unknown {
-            why: "the file wasn't checked".to_owned(),
-        },
+        None => Change::Unknown { why: "the file wasn't checked".to_owned() },
         Some(found) => write_change(found, path, &content, &access),
     };
     ActionDraft {
@@ -61,11 +52,7 @@ pub(crate) fn write_file(
             FileContent::Link { target } => format!("link {path} to {target}"),
         },
         undo: restore_previous(path),
-        action: Action::WriteFile {
-            path: path.to_owned(),
-            content,
-            access,
-        },
+        action: Action::WriteFile { path: path.to_owned(), content, access },
         change,
     }
 }
@@ -88,17 +75,13 @@ fn known(name: &str) -> Option<String> {
 
 /// Undoes a write: the host keeps a copy of the previous file.
 pub(crate) fn restore_previous(path: &str) -> Vec<Action> {
-    vec![Action::PutBack {
-        path: path.to_owned(),
-    }]
+    vec![Action::PutBack { path: path.to_owned() }]
 }
 
 fn write_change(found: &FileFacts, path: &str, content: &FileContent, access: &Access) -> Change {
     match content {
         FileContent::Text(text) | FileContent::Edited { text } => {
-            text_change(found, text, access, || {
-                shown_files::replacement_diff(path, found, text)
-            })
+            text_change(found, text, access, || shown_files::replacement_diff(path, found, text))
         }
         FileContent::Patched(_) => {
             let old = found.content.as_deref().unwrap_or_default();
@@ -122,19 +105,13 @@ fn secret_change(found: &FileFacts, written: &FileFacts, access: &Access) -> Cha
     if found.sha256 != written.sha256 {
         parts.insert(0, "new secret content".to_owned());
     }
-    if parts.is_empty() {
-        unchanged("the same content")
-    } else {
-        changes(parts.join(", "))
-    }
+    if parts.is_empty() { unchanged("the same content") } else { changes(parts.join(", ")) }
 }
 
 fn link_change(found: &FileFacts, target: &str) -> Change {
     let before = match (&found.target, found.kind) {
         (Some(old), _) if old == target => {
-            return Change::None {
-                found: "the same target".to_owned(),
-            };
+            return Change::None { found: "the same target".to_owned() };
         }
         (Some(old), _) => old.clone(),
         (None, FileKind::Absent) => "absent".to_owned(),
@@ -161,9 +138,7 @@ fn text_change(
     let same = found.sha256.as_deref() == Some(sha256(content.as_bytes()).as_str());
     let mut parts: Vec<String> = access_change(found.mode, &found.owner, &found.group, access);
     if same && parts.is_empty() {
-        return Change::None {
-            found: "the same content".to_owned(),
-        };
+        return Change::None { found: "the same content".to_owned() };
     }
     if !same {
         parts.insert(0, format!("{} -> {size}", units::bytes(found.size)));
@@ -197,26 +172,15 @@ pub(crate) fn access_change(mode: u32, owner: &str, group: &str, access: &Access
 /// Creates a directory, or changes its access.
 pub(crate) fn create_directory(facts: &HostFacts, path: &str, access: Access) -> ActionDraft {
     let (change, undo) = match facts.dirs.get(path) {
-        None => (
-            Change::Unknown {
-                why: "the directory wasn't checked".to_owned(),
-            },
-            Vec::new(),
-        ),
+        None => (Change::Unknown { why: "the directory wasn't checked".to_owned() }, Vec::new()),
         Some(found) if !found.exists => (
             changes(format!("absent -> directory, mode {:04o}", access.mode)),
-            vec![Action::RemoveCreated {
-                path: path.to_owned(),
-                directory: true,
-            }],
+            vec![Action::RemoveCreated { path: path.to_owned(), directory: true }],
         ),
         Some(found) => match access_change(found.mode, &found.owner, &found.group, &access) {
-            parts if parts.is_empty() => (
-                Change::None {
-                    found: "it exists".to_owned(),
-                },
-                Vec::new(),
-            ),
+            parts if parts.is_empty() => {
+                (Change::None { found: "it exists".to_owned() }, Vec::new())
+            }
             parts => (
                 changes(parts.join(", ")),
                 vec![Action::Directory {
@@ -232,10 +196,7 @@ pub(crate) fn create_directory(facts: &HostFacts, path: &str, access: Access) ->
     };
     ActionDraft {
         summary: format!("create directory {path}"),
-        action: Action::Directory {
-            path: path.to_owned(),
-            access,
-        },
+        action: Action::Directory { path: path.to_owned(), access },
         change,
         undo,
     }
@@ -275,27 +236,16 @@ pub(crate) fn create_missing_directory(
     path: &str,
     access: Access,
 ) -> Option<ActionDraft> {
-    let exists = facts
-        .dirs
-        .get(path)
-        .is_some_and(|dir| dir.exists || dir.is_linked);
+    let exists = facts.dirs.get(path).is_some_and(|dir| dir.exists || dir.is_linked);
     (path != "/" && !exists).then(|| create_directory(facts, path, access))
 }
 
 /// Access for a file of root.
 pub(crate) const fn root_access(mode: u32) -> Access {
-    Access {
-        mode,
-        owner: None,
-        group: None,
-    }
+    Access { mode, owner: None, group: None }
 }
 
 /// Access for a file of a user.
 pub(crate) fn user_access(mode: u32, owner: &str) -> Access {
-    Access {
-        mode,
-        owner: Some(owner.to_owned()),
-        group: None,
-    }
+    Access { mode, owner: Some(owner.to_owned()), group: None }
 }

@@ -23,10 +23,7 @@ pub(crate) fn edit(old: &str, new: String, is_own: bool) -> FileContent {
 
 /// Creates a file from `old`, which is the text of another host's file.
 pub(crate) fn copy(host: &HostName, path: &str, old: &str, new: String) -> FileContent {
-    let from = HostFile {
-        host: host.clone(),
-        path: path.to_owned(),
-    };
+    let from = HostFile { host: host.clone(), path: path.to_owned() };
     patched(first_base(old, &new, Some(from)), new, true)
 }
 
@@ -46,10 +43,7 @@ fn patched(base: PatchBase, new: String, is_own: bool) -> FileContent {
 /// Lets each patch also start from the other versions that the run gives its file. A retry repeats
 /// a step's first edit after its last one, and `finally` may run after any step.
 pub(crate) fn add_other_bases(plan: &mut Plan, observed: &View) {
-    if plan
-        .actions()
-        .all(|planned| planned.action.patch().is_none())
-    {
+    if plan.actions().all(|planned| planned.action.patch().is_none()) {
         return;
     }
     let versions = file_versions(plan, observed);
@@ -57,21 +51,12 @@ pub(crate) fn add_other_bases(plan: &mut Plan, observed: &View) {
         PlanItem::Step(step) => Some(step.as_mut()),
         _ => None,
     });
-    for work in steps
-        .chain(&mut plan.failure_steps)
-        .flat_map(|step| &mut step.work)
-    {
+    for work in steps.chain(&mut plan.failure_steps).flat_map(|step| &mut step.work) {
         for planned in &mut work.actions {
-            if let Action::WriteFile {
-                path,
-                content: FileContent::Patched(patch),
-                ..
-            } = &mut planned.action
+            if let Action::WriteFile { path, content: FileContent::Patched(patch), .. } =
+                &mut planned.action
             {
-                let target = HostFile {
-                    host: work.host.clone(),
-                    path: path.clone(),
-                };
+                let target = HostFile { host: work.host.clone(), path: path.clone() };
                 add_bases(patch, &target, &versions);
             }
         }
@@ -123,9 +108,7 @@ fn add_bases(
         }
     });
     let expected = &patch.bases.first()?.sha256;
-    let (_, old) = versions
-        .clone()
-        .find(|(_, text)| sha256(text.as_bytes()) == *expected)?;
+    let (_, old) = versions.clone().find(|(_, text)| sha256(text.as_bytes()) == *expected)?;
     let hidden = OnceCell::new();
     let in_plan = Pieces::between(old, new, &hidden).new_words;
     for (file, text) in versions.filter(|(_, text)| text != new) {
@@ -152,11 +135,7 @@ struct Pieces<'a> {
 impl<'a> Pieces<'a> {
     /// `hidden` caches the hidden ranges of `new`, because finding them parses the text.
     fn between(old: &'a str, new: &'a str, hidden: &OnceCell<Vec<Range<usize>>>) -> Self {
-        let mut all = Self {
-            old,
-            pieces: Vec::new(),
-            new_words: BTreeSet::new(),
-        };
+        let mut all = Self { old, pieces: Vec::new(), new_words: BTreeSet::new() };
         let diff = LineDiff::new(old, new);
         let hidden = || hidden.get_or_init(|| hidden_ranges(new, None));
         let (mut old_at, mut new_at) = (0, 0);
@@ -174,11 +153,7 @@ impl<'a> Pieces<'a> {
     }
 
     fn into_base(self, from: Option<HostFile>) -> PatchBase {
-        PatchBase {
-            from,
-            sha256: sha256(self.old.as_bytes()),
-            pieces: self.pieces,
-        }
+        PatchBase { from, sha256: sha256(self.old.as_bytes()), pieces: self.pieces }
     }
 
     /// A secret may share its line with the setting that changes.
@@ -248,10 +223,7 @@ mod tests {
                 "[Service]\nEnvironment=A=tiger ETCD_NAME=b",
             ),
             ("A='a tiger'\nETCD_NAME=a\n", "ETCD_NAME=b\nA=\"a tiger\"\n"),
-            (
-                "ExecStart=/api --a=1 --b=tiger",
-                "ExecStart=/api --a=2 --b=tiger --c=3",
-            ),
+            ("ExecStart=/api --a=1 --b=tiger", "ExecStart=/api --a=2 --b=tiger --c=3"),
         ] {
             let patch = patch(old, new);
             assert_eq!(patch.apply(old).as_deref(), Some(new));
@@ -262,25 +234,11 @@ mod tests {
 
     #[test]
     fn other_versions_are_bases_unless_they_lack_a_secret() {
-        let texts = [
-            "A=tiger\nETCD_NAME=a",
-            "ETCD_CORS=*\nA=tiger",
-            "ETCD_NAME=a",
-        ];
-        let file = HostFile {
-            host: HostName::new("h"),
-            path: "/f".to_owned(),
-        };
+        let texts = ["A=tiger\nETCD_NAME=a", "ETCD_CORS=*\nA=tiger", "ETCD_NAME=a"];
+        let file = HostFile { host: HostName::new("h"), path: "/f".to_owned() };
         let mut patch = patch(texts[0], "A=tiger\nETCD_NAME=b");
-        add_bases(
-            &mut patch,
-            &file,
-            &texts.map(|text| (file.clone(), text.to_owned())),
-        );
-        assert_eq!(
-            texts.map(|text| patch.apply(text).is_some()),
-            [true, true, false]
-        );
+        add_bases(&mut patch, &file, &texts.map(|text| (file.clone(), text.to_owned())));
+        assert_eq!(texts.map(|text| patch.apply(text).is_some()), [true, true, false]);
     }
 
     const TEXT: &str =

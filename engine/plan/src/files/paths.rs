@@ -5,11 +5,7 @@ use runbook_model::system_dirs::DirOwner;
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 
 fn refuse(path: &str, why: &'static str) -> PlanResult<()> {
-    Err(PlanErrorKind::UnsafePath {
-        path: quoted(path),
-        why,
-    }
-    .into())
+    Err(PlanErrorKind::UnsafePath { path: quoted(path), why }.into())
 }
 
 /// Requires an absolute path of plain components, within the kernel's length limit.
@@ -26,11 +22,7 @@ pub(crate) fn check_absolute(path: &str) -> PlanResult<()> {
     if path.len() > 1 && path.ends_with('/') {
         return refuse(path, "ends with `/`");
     }
-    if path
-        .split('/')
-        .skip(1)
-        .any(|part| part == ".." || part == ".")
-    {
+    if path.split('/').skip(1).any(|part| part == ".." || part == ".") {
         return refuse(path, "has `.` or `..` in it");
     }
     if path.len() > 1 && path.split('/').skip(1).any(str::is_empty) {
@@ -44,10 +36,9 @@ pub(crate) fn check_replaceable(path: &str) -> PlanResult<()> {
     check_absolute(path)?;
     match DirOwner::from_path(path) {
         DirOwner::System => refuse(path, "belongs to the system: it can't be a data directory"),
-        DirOwner::Shared => refuse(
-            path,
-            "may have other programs' files: choose a directory in it",
-        ),
+        DirOwner::Shared => {
+            refuse(path, "may have other programs' files: choose a directory in it")
+        }
         DirOwner::Anyone => Ok(()),
     }
 }
@@ -90,12 +81,7 @@ mod tests {
         ] {
             assert!(check_replaceable(path).is_err(), "{path:?}");
         }
-        for path in [
-            "/var/lib/etcd",
-            "/home/ann/etcd",
-            "/data/etcd-1",
-            "/srv/a b",
-        ] {
+        for path in ["/var/lib/etcd", "/home/ann/etcd", "/data/etcd-1", "/srv/a b"] {
             assert!(check_replaceable(path).is_ok(), "{path:?}");
         }
     }

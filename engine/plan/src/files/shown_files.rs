@@ -45,25 +45,12 @@ impl FileDiff {
 
     fn of_whole_file(path: &str, found: &FileFacts, new: &str, new_shown: &str) -> Self {
         let old = text(found);
-        let texts = Compared {
-            old,
-            new,
-            skipped: 0,
-        };
-        Self::new(
-            path,
-            texts,
-            (&stored_text(old), &requested_text(found)),
-            new_shown,
-        )
+        let texts = Compared { old, new, skipped: 0 };
+        Self::new(path, texts, (&stored_text(old), &requested_text(found)), new_shown)
     }
 
     pub fn into_change(self, summary: String) -> Change {
-        Change::Changes {
-            summary,
-            diff: self.stored,
-            unstored_diff: self.unstored,
-        }
+        Change::Changes { summary, diff: self.stored, unstored_diff: self.unstored }
     }
 }
 
@@ -107,11 +94,8 @@ pub(crate) fn upload_diff(path: &str, found: &FileFacts, new: String) -> Option<
         content: Some(text),
         ..FileFacts::default()
     });
-    let diff = masked_diff(
-        path,
-        (text(&old), &requested_text(&old)),
-        (text(&new), &uploaded_text(&new)),
-    );
+    let diff =
+        masked_diff(path, (text(&old), &requested_text(&old)), (text(&new), &uploaded_text(&new)));
     (is_shown && !diff.is_empty()).then(|| SecretText::new(diff))
 }
 
@@ -126,29 +110,15 @@ fn uploaded_text(file: &FileFacts) -> String {
     };
     let is_unit = text(file).contains("[Service]");
     let masked = requested_text(file);
-    let lines = text(file)
-        .split_inclusive('\n')
-        .zip(masked.split_inclusive('\n'));
-    lines
-        .map(|(real, masked)| {
-            if is_unit && is_directive(real) {
-                real
-            } else {
-                masked
-            }
-        })
-        .collect()
+    let lines = text(file).split_inclusive('\n').zip(masked.split_inclusive('\n'));
+    lines.map(|(real, masked)| if is_unit && is_directive(real) { real } else { masked }).collect()
 }
 
 /// The diff of an edit, whose result has the file's secrets, too. `flag` is a flag of the API server
 /// to which the runbook gives a value.
 pub(crate) fn patch_diff(path: &str, old: &str, new: &str, flag: Option<&str>) -> String {
     let old_flag = flag.filter(|flag| flag.starts_with("etcd-"));
-    masked_diff(
-        path,
-        (old, &redact_file(old, old_flag)),
-        (new, &redact_file(new, flag)),
-    )
+    masked_diff(path, (old, &redact_file(old, old_flag)), (new, &redact_file(new, flag)))
 }
 
 /// The diff of a file that loses lines, or gains the runbook's `line`. Empty unless all users of
@@ -168,36 +138,17 @@ pub(crate) fn line_diff(
         return FileDiff::of_whole_file(path, found, new, &shown);
     };
 
-    let Excerpt {
-        old, new, skipped, ..
-    } = excerpt;
+    let Excerpt { old, new, skipped, .. } = excerpt;
     let stored = masked(old, excerpt.old_configures_service);
-    let requested = if excerpt.old_configures_service {
-        &stored
-    } else {
-        old
-    };
+    let requested = if excerpt.old_configures_service { &stored } else { old };
     let shown = reveal(line, new, &masked(new, excerpt.new_configures_service));
-    FileDiff::new(
-        path,
-        Compared { old, new, skipped },
-        (&stored, requested),
-        &shown,
-    )
+    FileDiff::new(path, Compared { old, new, skipped }, (&stored, requested), &shown)
 }
 
 /// The masked text, with the runbook's own `line` in the clear.
 fn reveal(line: Option<&str>, real: &str, masked: &str) -> String {
     let lines = real.split_inclusive('\n').zip(masked.split_inclusive('\n'));
-    lines
-        .map(|(real, masked)| {
-            if real.lines().next() == line {
-                real
-            } else {
-                masked
-            }
-        })
-        .collect()
+    lines.map(|(real, masked)| if real.lines().next() == line { real } else { masked }).collect()
 }
 
 /// The lines of a file that `new` lacks. A variable that keeps its value isn't lost, however the
@@ -359,26 +310,19 @@ mod tests {
         let mut excerpts = 0;
         let known = crate::excerpts::EditedFiles::default();
         for (top, bottom, line) in (0..lines.len().pow(2)).map(|n| (n % 15, n / 15, n * 7 % 13)) {
-            let filler: String = (0..20)
-                .flat_map(|n| ["k".repeat(n), "=v\n".into()])
-                .collect();
+            let filler: String = (0..20).flat_map(|n| ["k".repeat(n), "=v\n".into()]).collect();
             let mut old = format!("{}\n{filler}{}", lines[top], lines[bottom]);
             let line = Some(lines[line]);
-            for (line, pattern) in [
-                (line, None),
-                (None, Some("^k{9}=")),
-                (line, Some("^k{3}=|KEY")),
-            ] {
+            for (line, pattern) in
+                [(line, None), (None, Some("^k{9}=")), (line, Some("^k{3}=|KEY"))]
+            {
                 let new = runbook_model::line::with_line(&old, line, pattern);
                 let excerpt =
                     known.excerpt(&runbook_model::host::HostName::new("a"), "/f", &old, &new);
                 excerpts += usize::from(excerpt.is_some());
                 let [short, whole] = [excerpt, None].map(|excerpt| {
                     let diff = line_diff("/f", &file(&old, 0o644), &new, line, excerpt);
-                    (
-                        diff.stored,
-                        diff.unstored.map(|text| text.expose().to_owned()),
-                    )
+                    (diff.stored, diff.unstored.map(|text| text.expose().to_owned()))
                 });
                 assert_eq!(short, whole, "{old:?} to {new:?}");
                 old = new;

@@ -27,11 +27,7 @@ impl Archive {
             .and_then(|rest| rest.strip_suffix(".tar.gz")?.split_once("-linux-"));
         let version = name.strip_prefix("etcd-").and_then(Version::parse);
         let processor = parts.map(|(_, processor)| processor.to_owned());
-        Self {
-            path,
-            version,
-            processor,
-        }
+        Self { path, version, processor }
     }
 
     fn runs_on(&self, arch: &str) -> bool {
@@ -113,10 +109,7 @@ pub(crate) fn verified_digest(
     path: &str,
     from_inventory: Option<&str>,
 ) -> PlanResult<FileDigest> {
-    let error = |detail: String| PlanErrorKind::LocalFile {
-        path: path.to_owned(),
-        detail,
-    };
+    let error = |detail: String| PlanErrorKind::LocalFile { path: path.to_owned(), detail };
     let digest = files.digest(path).map_err(error)?;
     let (dir, name) = path.rsplit_once('/').unwrap_or((".", path));
     let list = format!("{dir}/{CHECKSUMS}");
@@ -149,9 +142,7 @@ pub(crate) fn verified_digest(
 /// A file's checksum in the output of `sha256sum`.
 fn listed(list: &str, name: &str) -> Option<String> {
     let list = limited::decode_lossy(list.as_bytes());
-    let mut entries = list
-        .lines()
-        .filter_map(|line| line.split_once(char::is_whitespace));
+    let mut entries = list.lines().filter_map(|line| line.split_once(char::is_whitespace));
     let is_own = |file: &str| file.trim_start_matches([' ', '*']) == name;
     let (sha256, _) = entries.find(|(_, file)| is_own(file.trim_end()))?;
     Some(sha256.to_ascii_lowercase())

@@ -14,28 +14,18 @@ pub fn saves_routine_backup(runbook: &CheckedRunbook) -> bool {
 }
 
 pub(crate) fn purpose_of(save: &Call, runbook: &CheckedRunbook) -> BackupPurpose {
-    let called = Item::flatten(runbook.body())
-        .into_iter()
-        .filter_map(|item| match item {
-            Item::Block {
-                kind: BlockKind::Runbook(_),
-                items,
-                ..
-            } => Some(items.as_slice()),
-            _ => None,
-        });
-    let innermost = called
-        .rev()
-        .find(|items| calls(items).any(|call| call.span == save.span));
+    let called = Item::flatten(runbook.body()).into_iter().filter_map(|item| match item {
+        Item::Block { kind: BlockKind::Runbook(_), items, .. } => Some(items.as_slice()),
+        _ => None,
+    });
+    let innermost = called.rev().find(|items| calls(items).any(|call| call.span == save.span));
     let own: Vec<_> = calls(innermost.unwrap_or(runbook.body())).collect();
     let is_read_by_undo = calls(runbook.body())
         .skip_while(|call| call.span != save.span)
         .any(|call| call.verb == Verb::RestoreKeys);
     if is_read_by_undo {
         BackupPurpose::KeyUndo
-    } else if own
-        .iter()
-        .any(|call| call.verb != Verb::SaveSnapshot && walk::works_on_member(call))
+    } else if own.iter().any(|call| call.verb != Verb::SaveSnapshot && walk::works_on_member(call))
     {
         BackupPurpose::Precaution
     } else {

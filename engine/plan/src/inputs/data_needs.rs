@@ -27,11 +27,8 @@ pub(crate) fn of(request: &Request<'_>) -> Needs {
     }
     if may_lose_data(runbook) {
         needs.disks = DiskReading::Headers;
-        needs.compared_bytes = if uses(runbook, Verb::Archive) {
-            u64::MAX
-        } else {
-            DiskReading::QUICK_BYTES
-        };
+        needs.compared_bytes =
+            if uses(runbook, Verb::Archive) { u64::MAX } else { DiskReading::QUICK_BYTES };
     }
     if !uses(runbook, Verb::Restore) {
         // The hashes show whether a member that leaves has the same data as the others.

@@ -91,11 +91,7 @@ pub(crate) fn apply_limit(
     hosts: &[HostName],
 ) -> PlanResult<Vec<HostName>> {
     let chosen = matching(inventory, pattern)?;
-    Ok(hosts
-        .iter()
-        .filter(|h| chosen.contains(h))
-        .cloned()
-        .collect())
+    Ok(hosts.iter().filter(|h| chosen.contains(h)).cloned().collect())
 }
 
 /// The members on some hosts of a group, or everything that is wrong with them.
@@ -105,17 +101,11 @@ pub(crate) fn members(
     hosts: &[HostName],
     connection: &Overrides,
 ) -> Result<Vec<MemberSpec>, Vec<SpannedError>> {
-    let mut specs = inventory
-        .members_of(group, connection)
-        .map_err(to_problems)?;
+    let mut specs = inventory.members_of(group, connection).map_err(to_problems)?;
     specs.retain(|spec| hosts.contains(&spec.host));
     for host in hosts {
         if !specs.iter().any(|spec| spec.host == *host) {
-            specs.push(
-                inventory
-                    .member_spec(host, group, connection)
-                    .map_err(to_problems)?,
-            );
+            specs.push(inventory.member_spec(host, group, connection).map_err(to_problems)?);
         }
     }
     Ok(specs)
@@ -123,9 +113,7 @@ pub(crate) fn members(
 
 pub(crate) fn to_problems(errors: Errors) -> Vec<SpannedError> {
     let problems = errors.into_problems().into_iter();
-    problems
-        .map(|problem| PlanErrorKind::Inventory(Box::new(problem)).into())
-        .collect()
+    problems.map(|problem| PlanErrorKind::Inventory(Box::new(problem)).into()).collect()
 }
 
 /// The address of a host: `host.address`.

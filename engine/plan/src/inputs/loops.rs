@@ -29,9 +29,7 @@ pub(crate) fn unroll(
     scope: &EvalScope<'_>,
     is_allowed: impl Fn(&HostName) -> bool,
 ) -> PlanResult<(CheckedRunbook, BTreeMap<String, Value>)> {
-    with_values(runbook.body(), scope, is_allowed, |values| {
-        runbook.unrolled(values)
-    })
+    with_values(runbook.body(), scope, is_allowed, |values| runbook.unrolled(values))
 }
 
 /// The same for the lines of one runbook, without the runbooks that it runs.
@@ -40,9 +38,7 @@ pub(crate) fn unroll_own(
     scope: &EvalScope<'_>,
     is_allowed: impl Fn(&HostName) -> bool,
 ) -> PlanResult<(Vec<Item>, BTreeMap<String, Value>)> {
-    with_values(items, scope, is_allowed, |values| {
-        Item::unroll_own(items, values)
-    })
+    with_values(items, scope, is_allowed, |values| Item::unroll_own(items, values))
 }
 
 /// Gives the values of a loop, if they are known.
@@ -52,20 +48,15 @@ type LoopValues<'a> = &'a mut dyn FnMut(&Loop) -> PlanResult<Option<Vec<Expr>>>;
 fn loops_with_runs(items: &[Item]) -> BTreeSet<Span> {
     fn has_run(items: &[Item]) -> bool {
         items.iter().any(|item| match item {
-            Item::Block {
-                kind: BlockKind::Runbook(_),
-                ..
-            } => true,
+            Item::Block { kind: BlockKind::Runbook(_), .. } => true,
             Item::For { .. } => false,
             other => has_run(other.children()),
         })
     }
-    let loops = Item::flatten(items)
-        .into_iter()
-        .filter_map(|item| match item {
-            Item::For { head, items } if has_run(items) => Some(head.span),
-            _ => None,
-        });
+    let loops = Item::flatten(items).into_iter().filter_map(|item| match item {
+        Item::For { head, items } if has_run(items) => Some(head.span),
+        _ => None,
+    });
     loops.collect()
 }
 
@@ -81,18 +72,11 @@ fn with_values<T>(
     // The list of an inner loop may depend on an unknown value.
     let mut known = Cow::Borrowed(scope.values);
     let unrolled = unroll(&mut |head| {
-        let scope = EvalScope {
-            values: &known,
-            ..*scope
-        };
+        let scope = EvalScope { values: &known, ..*scope };
         match values(head, &scope, &is_allowed)? {
             Value::List(values) => {
                 check_length(head, values.len())?;
-                inner_rounds += if head.depth > 0 {
-                    values.len().max(1)
-                } else {
-                    0
-                };
+                inner_rounds += if head.depth > 0 { values.len().max(1) } else { 0 };
                 if inner_rounds > MAX_INNER_ROUNDS {
                     let why = format!(
                         "the inner loops have more than {MAX_INNER_ROUNDS} rounds together"
@@ -118,9 +102,7 @@ fn with_values<T>(
                     Value::Unknown(why) => why,
                     other => format!("{} isn't a list", other.kind()),
                 };
-                known
-                    .to_mut()
-                    .insert(head.name.clone(), Value::Unknown(why.clone()));
+                known.to_mut().insert(head.name.clone(), Value::Unknown(why.clone()));
                 unknown.insert(head.name.clone(), Value::Unknown(why));
                 Ok(None)
             }
@@ -150,16 +132,12 @@ fn values(
         Value::Hosts(hosts) if head.is_in_step => hosts,
         Value::Hosts(hosts) => hosts.into_iter().filter(is_allowed).collect(),
         Value::Map(entries) => {
-            return Ok(Value::List(
-                entries.keys().cloned().map(Value::Text).collect(),
-            ));
+            return Ok(Value::List(entries.keys().cloned().map(Value::Text).collect()));
         }
         list @ Value::List(_) if head.leader_last => to_hosts(scope, list)?,
         // A member's value, for example, is only known once the hosts are probed.
         Value::List(values) if scope.view.is_none() => {
-            let unknown = values
-                .iter()
-                .find(|value| matches!(value, Value::Unknown(_)));
+            let unknown = values.iter().find(|value| matches!(value, Value::Unknown(_)));
             return Ok(unknown.cloned().unwrap_or(Value::List(values)));
         }
         other => return Ok(other),
@@ -168,12 +146,7 @@ fn values(
         let leader = crate::select::leader(&hosts, view);
         hosts.sort_by_key(|host| Some(host) == leader.as_ref());
     }
-    Ok(Value::List(
-        hosts
-            .iter()
-            .map(|host| Value::Text(host.to_string()))
-            .collect(),
-    ))
+    Ok(Value::List(hosts.iter().map(|host| Value::Text(host.to_string())).collect()))
 }
 
 /// An expression for each value of a list.

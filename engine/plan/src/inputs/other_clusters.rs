@@ -36,12 +36,8 @@ impl PreparedRequest<'_> {
     /// A group doesn't exist, or a value isn't known before hosts are probed.
     pub fn other_clusters(&self) -> Result<Vec<OtherClusterRequest>, Vec<PlanError>> {
         let checked = self.request.checked;
-        let all = checked
-            .other_clusters()
-            .iter()
-            .map(|line| self.other_cluster(line));
-        all.collect::<PlanResult<_>>()
-            .map_err(|problem| vec![PlanError::new(problem, checked)])
+        let all = checked.other_clusters().iter().map(|line| self.other_cluster(line));
+        all.collect::<PlanResult<_>>().map_err(|problem| vec![PlanError::new(problem, checked)])
     }
 
     fn other_cluster(&self, line: &OtherClusterRun) -> PlanResult<OtherClusterRequest> {
@@ -55,16 +51,9 @@ impl PreparedRequest<'_> {
         };
         let mut arguments = BTreeMap::new();
         for (name, value) in &line.arguments {
-            arguments.extend(
-                self.argument(value)?
-                    .map(|text| (name.value.clone(), text.into())),
-            );
+            arguments.extend(self.argument(value)?.map(|text| (name.value.clone(), text.into())));
         }
-        Ok(OtherClusterRequest {
-            runbook: line.runbook.clone(),
-            cluster,
-            arguments,
-        })
+        Ok(OtherClusterRequest { runbook: line.runbook.clone(), cluster, arguments })
     }
 
     fn argument(&self, node: &Node<Expr>) -> PlanResult<Option<String>> {
@@ -80,10 +69,7 @@ impl PreparedRequest<'_> {
             ),
             text => return Ok(text),
         };
-        Err(SpannedError::from(PlanErrorKind::Verb {
-            why: why.to_owned(),
-            help: help.to_owned(),
-        })
-        .at(node.span))
+        Err(SpannedError::from(PlanErrorKind::Verb { why: why.to_owned(), help: help.to_owned() })
+            .at(node.span))
     }
 }

@@ -45,14 +45,8 @@ pub(crate) fn without_inventory(
             None => ValueSource::Place("its `run` line".to_owned()),
         };
         let unrelated = shared_names::unrelated_variable(request, parameter);
-        let argument = if unrelated.is_some() {
-            None
-        } else {
-            request.arguments.get(name)
-        };
-        parameters
-            .ignored
-            .extend(unrelated.map(|note| (name.clone(), note)));
+        let argument = if unrelated.is_some() { None } else { request.arguments.get(name) };
+        parameters.ignored.extend(unrelated.map(|note| (name.clone(), note)));
         let found = match argument {
             // A saved plan names the backup that `latest` was.
             Some(_) if parameter.variable.is_none() && *parameter.ty.item() != Type::Backup => {
@@ -185,16 +179,9 @@ impl Parameters {
             && covers_all_hosts
             && found.iter().all(|other| other.value == first.value)
         {
-            self.set_common(
-                name,
-                first.value.clone(),
-                ValueSource::Place(first.from.clone()),
-            );
-            let unset = hosts
-                .iter()
-                .filter(|host| found.iter().all(|f| f.host != **host));
-            self.unset_on
-                .insert(name.to_owned(), unset.cloned().collect());
+            self.set_common(name, first.value.clone(), ValueSource::Place(first.from.clone()));
+            let unset = hosts.iter().filter(|host| found.iter().all(|f| f.host != **host));
+            self.unset_on.insert(name.to_owned(), unset.cloned().collect());
             return;
         }
         let texts: BTreeSet<String> = found
@@ -285,9 +272,7 @@ fn find_file(
         }
         (Type::Backup, Value::Text(text)) => {
             let exists = |path: &str| {
-                request
-                    .files
-                    .exists(&dir.unwrap_or(Path::new("")).join(path).to_string_lossy())
+                request.files.exists(&dir.unwrap_or(Path::new("")).join(path).to_string_lossy())
             };
             match SnapshotName::from_typed(&text, exists).location() {
                 Location::Store(wanted) => Value::Text(find_backup(request, parameter, wanted)?),
@@ -344,11 +329,7 @@ pub(crate) fn bad_value(parameter: &Parameter, raw: &Json, from: &str) -> PlanEr
     };
     PlanErrorKind::BadValue {
         name: parameter.name.value.clone(),
-        value: if is_secret(&parameter.ty) {
-            "a secret".to_owned()
-        } else {
-            text
-        },
+        value: if is_secret(&parameter.ty) { "a secret".to_owned() } else { text },
         expected: describe_type(&parameter.ty),
         from: from.to_owned(),
     }
@@ -371,9 +352,9 @@ fn check_hosts(
         (Type::HostOf(group), Value::Text(name)) => {
             hosts::check_in_group(request.inventory, &parameter.name.value, group, name)
         }
-        (Type::List(of), Value::List(items)) => items
-            .iter()
-            .try_for_each(|item| check_hosts(request, parameter, of, item)),
+        (Type::List(of), Value::List(items)) => {
+            items.iter().try_for_each(|item| check_hosts(request, parameter, of, item))
+        }
         (Type::Optional(of), value) => check_hosts(request, parameter, of, value),
         _ => Ok(()),
     }
@@ -390,10 +371,7 @@ fn default_value(
     };
     // A default is a constant. A word in it, such as `new`, never means another parameter.
     let nothing = BTreeMap::new();
-    let scope = EvalScope {
-        lets: &[],
-        ..EvalScope::new(request, group, &nothing)
-    };
+    let scope = EvalScope { lets: &[], ..EvalScope::new(request, group, &nothing) };
     let value = eval(&scope, node)?;
     find_file(request, parameter, &parameter.ty, value, None).map(Some)
 }
@@ -411,15 +389,8 @@ fn from_inventory(
         return Ok(found);
     };
     let of_inventory = |problem| PlanErrorKind::Inventory(Box::new(problem));
-    for (host, var) in request
-        .inventory
-        .values(hosts, name)
-        .map_err(of_inventory)?
-    {
-        if let Some(kind) = var
-            .refusal_to_show(name)
-            .filter(|_| !is_secret(&parameter.ty))
-        {
+    for (host, var) in request.inventory.values(hosts, name).map_err(of_inventory)? {
+        if let Some(kind) = var.refusal_to_show(name).filter(|_| !is_secret(&parameter.ty)) {
             return Err(of_inventory(Problem::new(kind, var.origin.location)).into());
         }
         let of_host = disagreements.entry(host.clone());
@@ -438,11 +409,7 @@ fn from_inventory(
         let is_argument = request.arguments.contains_key(name);
         let dir = request.inventory.dir_of(host).filter(|_| !is_argument);
         let value = parse(request, parameter, var.written(), dir, &from)?;
-        found.push(HostValue {
-            host: host.clone(),
-            value,
-            from,
-        });
+        found.push(HostValue { host: host.clone(), value, from });
     }
     Ok(found)
 }

@@ -82,8 +82,7 @@ pub trait Files {
     /// The text of a file that a plan can't do without, or why there is none.
     fn required_text(&self, path: &str) -> Result<String, String> {
         self.digest(path)?;
-        self.text(path)
-            .ok_or_else(|| "it isn't UTF-8 text, or is too large".to_owned())
+        self.text(path).ok_or_else(|| "it isn't UTF-8 text, or is too large".to_owned())
     }
 
     /// The file at this path, those in this directory, or those that match this glob pattern. Only

@@ -57,26 +57,17 @@ pub(crate) fn resolve_some(
     problems: &mut Vec<SpannedError>,
 ) -> Vec<String> {
     let mut warnings = Vec::new();
-    for target in runbook
-        .targets()
-        .iter()
-        .filter(|t| is_wanted(&t.name.value))
-    {
-        let scope = EvalScope {
-            values: &*values,
-            ..*scope
-        };
+    for target in runbook.targets().iter().filter(|t| is_wanted(&t.name.value)) {
+        let scope = EvalScope { values: &*values, ..*scope };
         let name = &target.name.value;
         let hosts = match eval_hosts(&scope, &target.hosts) {
             Ok(hosts) => hosts,
             // A group that may be empty doesn't have to exist.
             Err(problem) => {
                 match *problem.kind {
-                    PlanErrorKind::UnknownGroup {
-                        ref name,
-                        ref suggestion,
-                        ..
-                    } if target.may_be_empty => {
+                    PlanErrorKind::UnknownGroup { ref name, ref suggestion, .. }
+                        if target.may_be_empty =>
+                    {
                         warnings.extend(suggestion.as_ref().map(|suggestion| {
                             format!(
                                 "the inventory has no group `{name}`: did you mean `{suggestion}`?"
@@ -103,10 +94,8 @@ fn check_count(scope: &EvalScope<'_>, target: &Target, hosts: &[HostName]) -> Op
     let name = &target.name.value;
     let found = hosts.len();
     if found == 0 {
-        let empty = PlanErrorKind::EmptyTarget {
-            name: name.clone(),
-            by: selection(&target.hosts.value),
-        };
+        let empty =
+            PlanErrorKind::EmptyTarget { name: name.clone(), by: selection(&target.hosts.value) };
         return (!target.may_be_empty).then(|| SpannedError::from(empty).at(target.hosts.span));
     }
     // Counts are about quorum, so a permanent learner may come on top.
@@ -140,11 +129,7 @@ fn selection(hosts: &Expr) -> HostSelection {
 }
 
 pub(crate) fn join_names(hosts: &[HostName]) -> String {
-    hosts
-        .iter()
-        .map(HostName::as_str)
-        .collect::<Vec<_>>()
-        .join(", ")
+    hosts.iter().map(HostName::as_str).collect::<Vec<_>>().join(", ")
 }
 
 fn join_alternatives(counts: &[u64]) -> String {

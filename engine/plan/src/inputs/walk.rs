@@ -40,14 +40,8 @@ pub(crate) fn preconditions(runbook: &CheckedRunbook) -> Vec<&GuardUse> {
     out.extend(runbook.requires());
     for item in Item::flatten(runbook.body()) {
         match item {
-            Item::Block {
-                kind: BlockKind::Runbook(called),
-                ..
-            } => out.extend(&called.done_when),
-            Item::Block {
-                kind: BlockKind::When(guards),
-                ..
-            } => out.extend(guards),
+            Item::Block { kind: BlockKind::Runbook(called), .. } => out.extend(&called.done_when),
+            Item::Block { kind: BlockKind::When(guards), .. } => out.extend(guards),
             _ => {}
         }
     }
@@ -70,13 +64,8 @@ pub(crate) fn is_comparison(guard: &GuardUse) -> bool {
 
 /// Whether checking it runs a shell command of the runbook.
 fn runs_program(guard: &GuardUse) -> bool {
-    guard
-        .built_ins()
-        .any(|part| part.name == GuardName::Succeeds)
-        || guard
-            .condition
-            .parts()
-            .any(|part| part.value.calls(Function::Output.as_str()))
+    guard.built_ins().any(|part| part.name == GuardName::Succeeds)
+        || guard.condition.parts().any(|part| part.value.calls(Function::Output.as_str()))
 }
 
 /// Every guard, except for those that each host decides for itself.
@@ -118,18 +107,10 @@ pub(crate) fn member_targets(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
             out.push(&step.on);
         }
         out.extend(step.calls.iter().filter_map(|c| c.arguments.get("of")));
-        if step
-            .calls
-            .iter()
-            .any(|call| call.arguments.contains_key("successors"))
-        {
+        if step.calls.iter().any(|call| call.arguments.contains_key("successors")) {
             // The leader may be any member.
             out.push(&ALL_MEMBERS);
-            out.extend(
-                step.calls
-                    .iter()
-                    .filter_map(|c| c.arguments.get("successors")),
-            );
+            out.extend(step.calls.iter().filter_map(|c| c.arguments.get("successors")));
         }
         for guard in step.when.iter().chain(&step.requires).chain(&step.ensures) {
             add_asked_members(runbook, &guard.condition, Some(&step.on), &mut out);
@@ -148,9 +129,7 @@ pub(crate) fn members_behind_loops(runbook: &CheckedRunbook) -> Vec<&Node<Expr>>
         _ => None,
     });
     let calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
-    let heads: Vec<_> = of_items
-        .chain(calls.flat_map(|call| &call.repeated))
-        .collect();
+    let heads: Vec<_> = of_items.chain(calls.flat_map(|call| &call.repeated)).collect();
 
     let mut out = members_read_by(runbook, heads.iter().map(|head| &head.list).collect());
     let by_leader = heads.iter().filter(|head| head.leader_last);
@@ -168,9 +147,7 @@ fn members_read_by<'a>(
     }
     // Unless the members are queried, `followers(members)` would have no hosts.
     let asks_members = |name: &str| {
-        let mut functions = BY_MEMBER_STATE
-            .iter()
-            .chain(&[Function::ClientUrls, Function::Lost]);
+        let mut functions = BY_MEMBER_STATE.iter().chain(&[Function::ClientUrls, Function::Lost]);
         functions.any(|function| function.as_str() == name)
     };
     let parts = parts_of(expressions).into_iter();
@@ -216,11 +193,7 @@ fn add_asked_members<'a>(
     out: &mut Vec<&'a Node<Expr>>,
 ) {
     let resolved = |hosts: &'a Node<Expr>| {
-        if hosts.value.calls(HOST) {
-            current
-        } else {
-            Some(hosts)
-        }
+        if hosts.value.calls(HOST) { current } else { Some(hosts) }
     };
     let is_of_current = |part: &Node<Expr>| match &part.value {
         Expr::Field(of, field) if of.value.calls(HOST) => is_of_member(&field.value),
@@ -244,10 +217,7 @@ fn add_asked_members<'a>(
             out.extend(guard.arguments.get("members").and_then(resolved));
         }
         Expr::Name(_) if current.is_some() => {
-            if parts_for_current_host(runbook.lets(), node)
-                .into_iter()
-                .any(is_of_current)
-            {
+            if parts_for_current_host(runbook.lets(), node).into_iter().any(is_of_current) {
                 out.extend(current);
             }
         }
@@ -270,17 +240,15 @@ pub(crate) fn install_targets(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
 /// The targets that templates read, if these may ask for a field that only members have.
 pub(crate) fn template_targets(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
     let has_field = |text: &str| {
-        text.split(|c: char| !c.is_alphanumeric() && c != '_')
-            .any(|word| {
-                is_of_member(word) && member_state::field_names().all(|state| state != word)
-            })
+        text.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| {
+            is_of_member(word) && member_state::field_names().all(|state| state != word)
+        })
     };
     let calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
     let mut has_field = once_per_template(runbook, has_field);
     let calls = calls.filter(|call| !call.variables.is_empty() && has_field(call));
-    let targets = calls
-        .flat_map(|call| &call.variables)
-        .filter(|(name, _)| name.ends_with(ALL_HOSTS));
+    let targets =
+        calls.flat_map(|call| &call.variables).filter(|(name, _)| name.ends_with(ALL_HOSTS));
     targets.map(|(_, hosts)| hosts).collect()
 }
 
@@ -296,12 +264,10 @@ pub(crate) fn reads_cluster(runbook: &CheckedRunbook) -> bool {
 
 /// The first argument of each call of a function.
 pub(crate) fn arguments_of(runbook: &CheckedRunbook, function: Function) -> Vec<&Node<Expr>> {
-    let calls = parts(runbook)
-        .into_iter()
-        .filter_map(|node| match &node.value {
-            Expr::Call(name, arguments) if name.value == function.as_str() => arguments.first(),
-            _ => None,
-        });
+    let calls = parts(runbook).into_iter().filter_map(|node| match &node.value {
+        Expr::Call(name, arguments) if name.value == function.as_str() => arguments.first(),
+        _ => None,
+    });
     calls.collect()
 }
 
@@ -334,16 +300,9 @@ fn expressions(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
         all.extend(step.computed.iter().map(|(_, number)| number));
         all.extend(computed_limit(step.timeout.as_ref()));
         all.extend(
-            step.when
-                .iter()
-                .filter(|guard| is_comparison(guard))
-                .map(|guard| &guard.condition),
+            step.when.iter().filter(|guard| is_comparison(guard)).map(|guard| &guard.condition),
         );
-        for call in step
-            .calls
-            .iter()
-            .flat_map(|call| call.undo.iter().flatten().chain([call]))
-        {
+        for call in step.calls.iter().flat_map(|call| call.undo.iter().flatten().chain([call])) {
             all.extend(
                 call.arguments
                     .values()
@@ -372,19 +331,14 @@ pub(crate) fn configured_service(call: &Call) -> &str {
 
 /// Whether a verb after `call` restarts the service that `call` configures.
 pub(crate) fn restarts_after(step: &Step, call: &Call) -> bool {
-    let later = step
-        .calls
-        .iter()
-        .skip_while(|other| other.span != call.span);
+    let later = step.calls.iter().skip_while(|other| other.span != call.span);
     let is_word = |call: &Call, name: &str, word: &str| {
         let value = call.arguments.get(name).map(|node| &node.value);
         value == Some(&Expr::Name(word.to_owned()))
     };
-    later
-        .filter(|call| call.verb == Verb::Service)
-        .any(|later| {
-            is_word(later, "name", configured_service(call)) && is_word(later, "state", "restarted")
-        })
+    later.filter(|call| call.verb == Verb::Service).any(|later| {
+        is_word(later, "name", configured_service(call)) && is_word(later, "state", "restarted")
+    })
 }
 
 /// The paths on this machine to which the run saves snapshots.
@@ -400,9 +354,7 @@ pub(crate) fn saved_snapshots(runbook: &CheckedRunbook) -> impl Iterator<Item = 
 /// backup is held on the control node until the cluster serves.
 pub(crate) fn recovers_through(runbook: &CheckedRunbook, path: &Expr) -> bool {
     let with_path = |verb, argument| {
-        let calls = steps(runbook.body())
-            .into_iter()
-            .flat_map(|step| &step.calls);
+        let calls = steps(runbook.body()).into_iter().flat_map(|step| &step.calls);
         calls.filter(move |call| {
             let value = call.arguments.get(argument).map(|node| &node.value);
             call.verb == verb && value == Some(path)
@@ -446,16 +398,12 @@ pub(crate) fn changes_trees(runbook: &CheckedRunbook) -> bool {
 /// loops around it. The runbook's loops must be unrolled.
 pub(crate) fn disturbed_hosts(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
     let disturbs = |step: &&Step| step.calls.iter().any(may_disturb_member);
-    let rounds = Item::flatten(runbook.body())
-        .into_iter()
-        .filter_map(|item| match item {
-            Item::Block {
-                kind: BlockKind::Round { host },
-                items,
-                ..
-            } => steps(items).into_iter().any(has_program).then_some(host),
-            _ => None,
-        });
+    let rounds = Item::flatten(runbook.body()).into_iter().filter_map(|item| match item {
+        Item::Block { kind: BlockKind::Round { host }, items, .. } => {
+            steps(items).into_iter().any(has_program).then_some(host)
+        }
+        _ => None,
+    });
     let of_steps = all_steps(runbook).into_iter().filter(disturbs);
     let mut all: Vec<_> = of_steps.map(|step| &step.on).chain(rounds).collect();
 
@@ -490,9 +438,7 @@ pub(crate) fn enables_authentication(runbook: &CheckedRunbook) -> bool {
 /// Whether a call may stop a member without saying so.
 pub(crate) fn may_disturb_member(call: &Call) -> bool {
     match call.verb {
-        Verb::Shell => !["changes", "leaves"]
-            .iter()
-            .any(|word| call.arguments.contains_key(word)),
+        Verb::Shell => !["changes", "leaves"].iter().any(|word| call.arguments.contains_key(word)),
         Verb::Service => !works_on_member(call),
         Verb::Template | Verb::Upload | Verb::Copy => may_be_manifest(call, "dest"),
         Verb::Directory => call.arguments.contains_key("state"),
@@ -567,9 +513,7 @@ fn is_member_unit(name: &Expr) -> bool {
 
 /// The members' inventory group: the first one that is named where members are required.
 pub(crate) fn member_group(runbook: &CheckedRunbook) -> Option<&str> {
-    member_targets(runbook)
-        .into_iter()
-        .find_map(|node| group_in(runbook, &node.value))
+    member_targets(runbook).into_iter().find_map(|node| group_in(runbook, &node.value))
 }
 
 /// Whether a guard without hosts, which is about the whole cluster, comes before any named group.
@@ -643,16 +587,8 @@ pub fn sets_members_up(checked: &CheckedRunbook) -> bool {
     use Verb::{
         Configure, Install, InstallCertificates, Move, RotateCa, ServeTls, Setting, UpdateMember,
     };
-    let verbs = [
-        Configure,
-        Install,
-        InstallCertificates,
-        Move,
-        RotateCa,
-        ServeTls,
-        Setting,
-        UpdateMember,
-    ];
+    let verbs =
+        [Configure, Install, InstallCertificates, Move, RotateCa, ServeTls, Setting, UpdateMember];
     verbs.into_iter().any(|verb| uses(checked, verb))
 }
 

@@ -15,17 +15,14 @@ impl Prediction {
         self.view.created_files.extend(makes.iter().cloned());
         let client = Layout::new(dir).client().cert.display().to_string();
         if makes.contains(&client) {
-            self.view
-                .client_name
-                .get_or_insert_with(|| CLIENT.to_owned());
+            self.view.client_name.get_or_insert_with(|| CLIENT.to_owned());
         }
     }
 
     pub(super) fn restore_secrets(&mut self, source: &str, dir: &str, files: &[String]) {
         let view = &mut self.view;
         let paths = files.iter().map(|name| Layout::new(dir).file(name));
-        view.created_files
-            .extend(paths.map(|path| path.display().to_string()));
+        view.created_files.extend(paths.map(|path| path.display().to_string()));
         view.has_restored_certificates |= files.iter().any(|name| secrets::is_of_etcd(name));
         if let Some(saved) = view.snapshots.get(source).and_then(secrets::saved)
             && files.iter().any(|name| name == "client.key")
@@ -37,14 +34,7 @@ impl Prediction {
     }
 
     pub(super) fn rotate_ca(&mut self, action: &Action) {
-        let Action::RotateCa {
-            dir,
-            to,
-            from,
-            members,
-            ..
-        } = action
-        else {
+        let Action::RotateCa { dir, to, from, members, .. } = action else {
             return;
         };
         self.view.given_ca.clone_from(from);
@@ -73,9 +63,7 @@ impl Prediction {
             return;
         }
         if let Some(MemberProbe::Serving(status)) = self.view.cluster.members.get_mut(host) {
-            status
-                .certificate_serial
-                .clone_from(&status.certificate_issued);
+            status.certificate_serial.clone_from(&status.certificate_issued);
             status.missing_names.clear();
             if !is_issued {
                 status.certificate_not_after = None;

@@ -25,17 +25,13 @@ pub(crate) fn known_id(member: &Member) -> Option<String> {
 impl Prediction {
     pub(super) fn change_cluster(&mut self, change: &ClusterChange) {
         match change {
-            ClusterChange::AddMember {
-                peer_urls, learner, ..
-            } => self.add_member(peer_urls, *learner),
-            ClusterChange::PromoteMember {
-                member, peer_urls, ..
-            } => {
+            ClusterChange::AddMember { peer_urls, learner, .. } => {
+                self.add_member(peer_urls, *learner)
+            }
+            ClusterChange::PromoteMember { member, peer_urls, .. } => {
                 self.update_member_lists(|list| {
                     let own = |m: &&mut Member| m.peer_urls == *peer_urls;
-                    list.iter_mut()
-                        .filter(own)
-                        .for_each(|m| m.is_learner = false);
+                    list.iter_mut().filter(own).for_each(|m| m.is_learner = false);
                 });
                 self.update_status(member, |s| s.is_learner = false);
                 self.members_changed = true;
@@ -43,11 +39,9 @@ impl Prediction {
             ClusterChange::RemoveMember { id, peer_urls, .. } => {
                 self.remove_member(id.as_deref(), peer_urls);
             }
-            ClusterChange::UpdateMember {
-                name,
-                id,
-                peer_urls,
-            } => self.update_member(name, id, peer_urls),
+            ClusterChange::UpdateMember { name, id, peer_urls } => {
+                self.update_member(name, id, peer_urls)
+            }
             ClusterChange::MoveLeader { from } => self.move_leader(from),
             ClusterChange::MoveLeaderTo { members } => self.move_leader_to(members),
             ClusterChange::Compact { .. } => {
@@ -79,12 +73,7 @@ impl Prediction {
             let own = list.iter_mut().filter(|m| format!("{:x}", m.id) == id);
             own.for_each(|m| m.peer_urls = peer_urls.to_vec());
         });
-        for spec in self
-            .view
-            .specs
-            .values_mut()
-            .filter(|spec| spec.name == name && spec.may_move)
-        {
+        for spec in self.view.specs.values_mut().filter(|spec| spec.name == name && spec.may_move) {
             spec.runs_at = None;
         }
     }
@@ -149,20 +138,13 @@ impl Prediction {
     }
 
     fn move_leader_to(&mut self, members: &[HostName]) {
-        let serving: Vec<_> = self
-            .view
-            .cluster
-            .serving()
-            .map(|(host, _)| host.clone())
-            .collect();
+        let serving: Vec<_> = self.view.cluster.serving().map(|(host, _)| host.clone()).collect();
         let leader =
             crate::select::leader(&serving, &self.view).filter(|host| !members.contains(host));
         let Some(leader) = leader.and_then(|host| self.view.cluster.status(&host)) else {
             return;
         };
-        let candidates = members
-            .iter()
-            .filter_map(|host| self.view.cluster.status(host));
+        let candidates = members.iter().filter_map(|host| self.view.cluster.status(host));
         if let Some(next) = self.view.votes.successor(leader, candidates) {
             let old = leader.member_id;
             let next = next.member_id;
@@ -211,12 +193,8 @@ impl Prediction {
         spec: &MemberSpec,
         version: String,
     ) -> Option<MemberStatus> {
-        let reference = self
-            .view
-            .cluster
-            .serving()
-            .max_by_key(|(_, s)| (s.raft_term, s.raft_index))?
-            .1;
+        let reference =
+            self.view.cluster.serving().max_by_key(|(_, s)| (s.raft_term, s.raft_index))?.1;
         let own = listed_member(&spec.host, &self.view)?;
         Some(MemberStatus {
             member_id: own.id,

@@ -51,11 +51,8 @@ pub(crate) struct Prediction {
 impl Prediction {
     /// Starts from the observed state.
     pub(crate) fn new(view: &View) -> Self {
-        let last_status = view
-            .cluster
-            .serving()
-            .map(|(host, status)| (host.clone(), status.clone()))
-            .collect();
+        let last_status =
+            view.cluster.serving().map(|(host, status)| (host.clone(), status.clone())).collect();
         let mut view = view.clone();
         crate::pods::add_programs(&mut view);
         Self {
@@ -82,9 +79,9 @@ impl Prediction {
             // Plans give the backup the same name before and after.
             Action::StoreBackup { .. } => {}
             Action::IssueCertificates { dir, makes, .. } => self.issue_certificates(dir, makes),
-            Action::RestoreSecrets {
-                source, dir, files, ..
-            } => self.restore_secrets(source, dir, files),
+            Action::RestoreSecrets { source, dir, files, .. } => {
+                self.restore_secrets(source, dir, files)
+            }
             Action::RotateCa { .. } => self.rotate_ca(action),
             Action::ChangeCluster { change, .. } => self.change_cluster(change),
             Action::Service { .. }
@@ -116,18 +113,14 @@ impl Prediction {
                 let version = versions.find_map(|version| Version::parse(version));
                 self.add_packaged_tools(host, version);
             }
-            Action::InstallArchive {
-                bin_dir, version, ..
-            } => self.add_tools(host, bin_dir, bin_dir, version.as_deref()),
-            Action::CopyBinary {
-                name, from, dest, ..
-            } => {
+            Action::InstallArchive { bin_dir, version, .. } => {
+                self.add_tools(host, bin_dir, bin_dir, version.as_deref())
+            }
+            Action::CopyBinary { name, from, dest, .. } => {
                 self.apply_to_host(host, action);
                 self.copy_tool(host, name, from, dest);
             }
-            Action::RestoreDataDir {
-                initial_cluster, ..
-            } => {
+            Action::RestoreDataDir { initial_cluster, .. } => {
                 self.restored.insert(host.clone(), initial_cluster.clone());
                 self.apply_to_host(host, action);
             }
@@ -174,10 +167,7 @@ impl Prediction {
 
     /// The host's member, if its data is no longer where it was found.
     pub(crate) fn moved_member(&self, host: &HostName) -> Option<&MemberSpec> {
-        self.view
-            .specs
-            .get(host)
-            .filter(|_| self.moved.contains(host))
+        self.view.specs.get(host).filter(|_| self.moved.contains(host))
     }
 
     /// A member that starts at boot is restarted.
@@ -214,9 +204,7 @@ impl Prediction {
 
     /// A copy can do what its original can.
     fn copy_tool(&mut self, host: &HostName, name: &str, from: &[HostName], dest: &str) {
-        let original = from
-            .iter()
-            .find_map(|from| self.view.facts(from)?.tool(name));
+        let original = from.iter().find_map(|from| self.view.facts(from)?.tool(name));
         if let Some(original) = original.cloned()
             && let Some(Ok(facts)) = self.view.hosts.get_mut(host)
         {
@@ -238,15 +226,8 @@ impl Prediction {
             return;
         };
         let restorer = version.and_then(Version::parse).map(restore_tool);
-        for name in ["etcd", "etcdctl"]
-            .into_iter()
-            .chain(restorer.map(|(name, _)| name))
-        {
-            let dir = if name == "etcd" {
-                server_dir
-            } else {
-                tools_dir
-            };
+        for name in ["etcd", "etcdctl"].into_iter().chain(restorer.map(|(name, _)| name)) {
+            let dir = if name == "etcd" { server_dir } else { tools_dir };
             let path = format!("{dir}/{name}");
             // A binary replaces the script.
             if facts.binaries.wrappers.remove(&path).is_some() {
@@ -268,9 +249,7 @@ impl Prediction {
             let rank = |dir: &str| spec.map(|spec| member::search_rank(spec, dir));
             let is_later = |other: &Tool| rank(paths::parent(&other.path)) > rank(dir);
             let position = facts.tools.iter().position(is_later);
-            facts
-                .tools
-                .insert(position.unwrap_or(facts.tools.len()), tool);
+            facts.tools.insert(position.unwrap_or(facts.tools.len()), tool);
         }
     }
 
@@ -355,8 +334,7 @@ impl Prediction {
 
     fn stop_member(&mut self, host: &HostName, spec: &MemberSpec) {
         if let Some(MemberProbe::Serving(status)) = self.view.cluster.members.get(host) {
-            self.last_status
-                .insert(host.clone(), status.as_ref().clone());
+            self.last_status.insert(host.clone(), status.as_ref().clone());
         }
         self.view.cluster.members.insert(
             host.clone(),
@@ -381,10 +359,7 @@ impl Prediction {
             return;
         };
         for port in [spec.client_port, spec.peer_port] {
-            let listener = Listener {
-                command: "etcd".to_owned(),
-                pid: UNKNOWN_PID,
-            };
+            let listener = Listener { command: "etcd".to_owned(), pid: UNKNOWN_PID };
             facts.ports.insert(port, Some(listener));
         }
         let settings = next_settings(facts, spec);
@@ -434,10 +409,10 @@ impl Prediction {
         }
         if data.is_some_and(|d| d.has_member) {
             // It continues with its data.
-            let last_status = self.last_status.get(host).map(|status| MemberStatus {
-                leader: 0,
-                ..status.clone()
-            });
+            let last_status = self
+                .last_status
+                .get(host)
+                .map(|status| MemberStatus { leader: 0, ..status.clone() });
             return last_status.or_else(|| self.status_after_rejoin(spec, version));
         }
         let settings = next_settings(facts, spec);
@@ -485,18 +460,12 @@ impl Prediction {
         }
         let mut clusters: BTreeMap<u64, Vec<HostName>> = BTreeMap::new();
         for (host, status) in self.view.cluster.serving() {
-            clusters
-                .entry(status.cluster_id)
-                .or_default()
-                .push(host.clone());
+            clusters.entry(status.cluster_id).or_default().push(host.clone());
         }
         for hosts in clusters.into_values() {
             let listed = self.member_list(&hosts);
-            let voters: Vec<u64> = listed
-                .iter()
-                .filter(|m| self.view.votes.is_voter(m))
-                .map(|m| m.id)
-                .collect();
+            let voters: Vec<u64> =
+                listed.iter().filter(|m| self.view.votes.is_voter(m)).map(|m| m.id).collect();
             let up: Vec<u64> = hosts
                 .iter()
                 .filter_map(|h| self.status(h))
@@ -540,18 +509,14 @@ impl Prediction {
     /// The member list that the members report. For a new cluster, the inventory's members, with
     /// the ids that they will get.
     fn member_list(&self, hosts: &[HostName]) -> Vec<Member> {
-        let reported = hosts
-            .iter()
-            .filter_map(|h| self.status(h))
-            .find_map(|s| s.members.clone());
+        let reported = hosts.iter().filter_map(|h| self.status(h)).find_map(|s| s.members.clone());
         if let Some(members) = reported {
             return members;
         }
         let token = hosts.iter().find_map(|host| self.cluster_token(host));
         let restored = hosts.iter().find_map(|host| self.restored.get(host));
         let is_among = |spec: &MemberSpec, all: &String| {
-            all.split(',')
-                .any(|entry| entry == format!("{}={}", spec.name, spec.peer_url()))
+            all.split(',').any(|entry| entry == format!("{}={}", spec.name, spec.peer_url()))
         };
         self.view
             .specs
@@ -559,9 +524,8 @@ impl Prediction {
             .filter(|spec| restored.is_none_or(|all| is_among(spec, all)))
             .map(|spec| {
                 let known = self.status(&spec.host).map(|s| s.member_id);
-                let created = token
-                    .as_deref()
-                    .and_then(|t| ids::member_id(&spec.peer_urls(), t).ok());
+                let created =
+                    token.as_deref().and_then(|t| ids::member_id(&spec.peer_urls(), t).ok());
                 Member {
                     id: known.or(created).unwrap_or(0),
                     name: spec.name.clone(),

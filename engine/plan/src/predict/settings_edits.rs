@@ -45,11 +45,8 @@ impl Prediction {
                 if verb == Verb::Shell && action.program_words().any(|w| w == spec.config) =>
             {
                 let removes = script.split_whitespace().any(|word| word == "rm");
-                edits.by_command = if removes {
-                    CommandEdit::Removed
-                } else {
-                    CommandEdit::Changed
-                };
+                edits.by_command =
+                    if removes { CommandEdit::Removed } else { CommandEdit::Changed };
             }
             Action::WriteFile { path, .. } if verb == Verb::Configure && *path == spec.config => {
                 *edits = SettingsEdits::default();
@@ -68,12 +65,7 @@ impl Prediction {
             _ => {}
         }
 
-        if let Action::Upload {
-            source,
-            dest,
-            size: Some(..=CONTENT_LIMIT),
-            ..
-        } = action
+        if let Action::Upload { source, dest, size: Some(..=CONTENT_LIMIT), .. } = action
             && spec.has_settings_in(dest)
             && let Some(text) = files.text(source.as_str())
             && let Some(Ok(facts)) = self.view.hosts.get_mut(host)

@@ -56,14 +56,8 @@ impl PredictedTrust {
     pub fn new(view: &View) -> Self {
         let mut trust = Self::default();
         for host in view.specs.keys() {
-            for (path, pem) in view
-                .facts(host)
-                .into_iter()
-                .flat_map(|facts| &facts.certificates)
-            {
-                trust
-                    .files
-                    .insert((host.clone(), path.clone()), Content::Pem(pem.clone()));
+            for (path, pem) in view.facts(host).into_iter().flat_map(|facts| &facts.certificates) {
+                trust.files.insert((host.clone(), path.clone()), Content::Pem(pem.clone()));
             }
             trust.load(host, view);
             // A handshake with the client port names the CAs that the process has.
@@ -92,10 +86,7 @@ impl PredictedTrust {
     }
 
     fn ca_file(&self, host: &HostName, view: &View) -> Option<&str> {
-        match self
-            .files
-            .get(&(host.clone(), setting(view, host, PEER_CAS)?.to_owned()))?
-        {
+        match self.files.get(&(host.clone(), setting(view, host, PEER_CAS)?.to_owned()))? {
             Content::Pem(pem) => Some(pem),
             Content::Issued { .. } => None,
         }
@@ -112,29 +103,15 @@ impl PredictedTrust {
         match action {
             Action::Upload { source, dest, .. } if is_certificate(view, host, dest) => {
                 let content = self.local(Path::new(source.as_str()), view, files);
-                self.files
-                    .extend(content.map(|content| ((host.clone(), dest.clone()), content)));
+                self.files.extend(content.map(|content| ((host.clone(), dest.clone()), content)));
             }
-            Action::IssueCertificates {
-                dir,
-                members,
-                makes,
-                ..
-            } if !view.has_restored_certificates => {
-                let spec = PkiSpec {
-                    borrowed_key: files.borrowed_ca_key(),
-                    ..pki(dir, members)
-                };
+            Action::IssueCertificates { dir, members, makes, .. }
+                if !view.has_restored_certificates =>
+            {
+                let spec = PkiSpec { borrowed_key: files.borrowed_ca_key(), ..pki(dir, members) };
                 self.issue(&spec, makes);
             }
-            Action::RotateCa {
-                dir,
-                members,
-                to,
-                from,
-                installed,
-                ..
-            } => {
+            Action::RotateCa { dir, members, to, from, installed, .. } => {
                 let path = Layout::new(dir).ca().cert;
                 let old = match self.local(&path, view, files) {
                     Some(Content::Pem(pem)) => pem,
@@ -148,21 +125,13 @@ impl PredictedTrust {
 
     fn local(&self, path: &Path, view: &View, files: &dyn Files) -> Option<Content> {
         let path = path.display().to_string();
-        let stored = || {
-            files
-                .text(&path)
-                .filter(|_| !view.created_files.contains(&path))
-                .map(Content::Pem)
-        };
-        self.files
-            .get(&(HostName::here(), path.clone()))
-            .cloned()
-            .or_else(stored)
+        let stored =
+            || files.text(&path).filter(|_| !view.created_files.contains(&path)).map(Content::Pem);
+        self.files.get(&(HostName::here(), path.clone())).cloned().or_else(stored)
     }
 
     fn write(&mut self, path: &Path, content: Content) {
-        self.files
-            .insert((HostName::here(), path.display().to_string()), content);
+        self.files.insert((HostName::here(), path.display().to_string()), content);
     }
 
     fn issue(&mut self, spec: &PkiSpec<'_>, makes: &[String]) {
@@ -178,13 +147,7 @@ impl PredictedTrust {
         for (id, names) in issued_names(spec).unwrap_or_default() {
             let path = id.pair(&layout).cert;
             if is_made(&path) {
-                self.write(
-                    &path,
-                    Content::Issued {
-                        ca: ca.clone(),
-                        names,
-                    },
-                );
+                self.write(&path, Content::Issued { ca: ca.clone(), names });
             }
         }
     }
@@ -199,19 +162,15 @@ impl PredictedTrust {
         files: &dyn Files,
     ) {
         let given = from.and_then(|dir| GivenCa::read(Path::new(dir), spec, view.now).ok());
-        let new = given
-            .as_ref()
-            .map_or_else(|| NEW_CA.to_owned(), GivenCa::pem);
+        let new = given.as_ref().map_or_else(|| NEW_CA.to_owned(), GivenCa::pem);
         let path = Layout::new(spec.dir).ca().cert;
         match to {
             Rotation::Add => self.write(&path, Content::Pem(format!("{old}\n{new}"))),
             Rotation::Drop => self.write(&path, Content::Pem(new)),
             Rotation::Switch => {
                 self.issuer = Some(new);
-                for (file, source) in given
-                    .iter()
-                    .flat_map(|given| given.replaced_files(spec))
-                    .flatten()
+                for (file, source) in
+                    given.iter().flat_map(|given| given.replaced_files(spec)).flatten()
                 {
                     let is_public = source.extension().is_some_and(|end| end == "crt");
                     if is_public && let Some(content) = self.local(&source, view, files) {
@@ -224,24 +183,19 @@ impl PredictedTrust {
 
     /// Among the members that run.
     pub fn refusals(&self, view: &View) -> Vec<Distrust> {
-        let pairs = view
-            .specs
-            .keys()
-            .flat_map(|a| view.specs.keys().map(move |b| (a, b)));
-        let found = pairs
-            .filter(|(a, b)| a != b)
-            .filter_map(|(verifier, owner)| {
-                let why = self.refusal(verifier, self.loaded.get(verifier)?, owner, view)?;
-                let ends_with_restart = self
-                    .ca_file(verifier, view)
-                    .is_some_and(|next| self.refusal(verifier, next, owner, view).is_none());
-                Some(Distrust {
-                    verifier: verifier.clone(),
-                    owner: owner.clone(),
-                    why,
-                    ends_with_restart,
-                })
-            });
+        let pairs = view.specs.keys().flat_map(|a| view.specs.keys().map(move |b| (a, b)));
+        let found = pairs.filter(|(a, b)| a != b).filter_map(|(verifier, owner)| {
+            let why = self.refusal(verifier, self.loaded.get(verifier)?, owner, view)?;
+            let ends_with_restart = self
+                .ca_file(verifier, view)
+                .is_some_and(|next| self.refusal(verifier, next, owner, view).is_none());
+            Some(Distrust {
+                verifier: verifier.clone(),
+                owner: owner.clone(),
+                why,
+                ends_with_restart,
+            })
+        });
         found.collect()
     }
 
@@ -254,9 +208,8 @@ impl PredictedTrust {
     ) -> Option<String> {
         view.member_process(verifier)?;
         let file = setting(view, owner, "peer-cert-file")?;
-        let dialed = dialed_url(view, owner)
-            .filter(|url| url.scheme.as_deref() == Some("https"))?
-            .host;
+        let dialed =
+            dialed_url(view, owner).filter(|url| url.scheme.as_deref() == Some("https"))?.host;
         let unknown_ca = || format!("is from a CA that etcd on `{verifier}` hasn't loaded");
         let why = match self.files.get(&(owner.clone(), file.to_owned()))? {
             Content::Pem(_) if trusted == NEW_CA => unknown_ca(),
@@ -278,10 +231,9 @@ impl PredictedTrust {
             {
                 unknown_ca()
             }
-            Content::Issued { names, .. } => format!(
-                "is not valid for `{}`",
-                missing_names(names, &[dialed]).first()?
-            ),
+            Content::Issued { names, .. } => {
+                format!("is not valid for `{}`", missing_names(names, &[dialed]).first()?)
+            }
         };
         Some(format!("{file} {why}"))
     }
@@ -304,21 +256,17 @@ fn setting<'a>(view: &'a View, host: &HostName, flag: &str) -> Option<&'a str> {
 }
 
 fn is_certificate(view: &View, host: &HostName, path: &str) -> bool {
-    view.specs.get(host).is_some_and(|spec| {
-        ["ca.crt", "peer.crt"]
-            .iter()
-            .any(|name| spec.pki_file(name) == path)
-    })
+    view.specs
+        .get(host)
+        .is_some_and(|spec| ["ca.crt", "peer.crt"].iter().any(|name| spec.pki_file(name) == path))
 }
 
 /// The CAs of a file that have these subjects. None if the subjects don't settle which they are.
 fn with_subjects(file: &str, mut subjects: Vec<String>) -> Option<String> {
-    let all = pem_blocks(file)
-        .into_iter()
-        .filter_map(|pem| Some((inspect(&pem).ok()?.subject, pem)));
-    let (mut found, blocks): (Vec<_>, String) = all
-        .filter(|(subject, _)| subjects.contains(subject))
-        .unzip();
+    let all =
+        pem_blocks(file).into_iter().filter_map(|pem| Some((inspect(&pem).ok()?.subject, pem)));
+    let (mut found, blocks): (Vec<_>, String) =
+        all.filter(|(subject, _)| subjects.contains(subject)).unzip();
     found.sort();
     subjects.sort();
     (found == subjects).then_some(blocks)

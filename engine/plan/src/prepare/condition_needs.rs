@@ -22,25 +22,17 @@ use crate::{host_values, walk};
 pub(super) fn condition_needs(prepared: &PreparedRequest<'_>, view: Option<&View>) -> Needs {
     let runbook = &prepared.runbook;
     let before_probe = scope_before_probe(prepared, &prepared.cluster);
-    let scope = EvalScope {
-        view,
-        ..before_probe
-    };
+    let scope = EvalScope { view, ..before_probe };
     let members = prepared.members().iter();
     let mut collector = Collector {
-        specs: members
-            .map(|spec| (spec.host.clone(), spec.clone()))
-            .collect(),
+        specs: members.map(|spec| (spec.host.clone(), spec.clone())).collect(),
         needs: Needs::default(),
         seen_lets: BTreeSet::new(),
         seen_parts: BTreeSet::new(),
     };
 
     // A loop's list is gone once the loop is unrolled.
-    for part in walk::parts(prepared.request.checked)
-        .into_iter()
-        .chain(walk::parts(runbook))
-    {
+    for part in walk::parts(prepared.request.checked).into_iter().chain(walk::parts(runbook)) {
         if part.value.as_binding().is_some() && !matches!(part.value, Expr::Binary(Op::On, ..)) {
             collector.add(&scope, part, true);
         }
@@ -53,16 +45,8 @@ pub(super) fn condition_needs(prepared: &PreparedRequest<'_>, view: Option<&View
         collector.add(&scope, &used.condition, is_now(used));
     }
     for step in walk::all_steps(runbook) {
-        let when = step
-            .when
-            .iter()
-            .filter(is_condition)
-            .map(|used| (used, true));
-        let others = step
-            .requires
-            .iter()
-            .chain(&step.ensures)
-            .filter(is_condition);
+        let when = step.when.iter().filter(is_condition).map(|used| (used, true));
+        let others = step.requires.iter().chain(&step.ensures).filter(is_condition);
         for (used, is_now) in when.chain(others.map(|used| (used, is_now(used)))) {
             let hosts = eval_hosts(&before_probe, &step.on).unwrap_or_default();
             for host in hosts.iter().filter(|host| prepared.is_allowed(host)) {

@@ -14,9 +14,7 @@ const USE_THEN_RUN: &str = "end this runbook after the step, with `then run \"re
 impl PreparedRequest<'_> {
     fn commands_on_here(&self) -> impl Iterator<Item = &Call> {
         let steps = walk::steps(self.runbook.body()).into_iter();
-        let calls = steps
-            .filter(|step| step.is_here())
-            .flat_map(|step| &step.calls);
+        let calls = steps.filter(|step| step.is_here()).flat_map(|step| &step.calls);
         calls.filter(|call| call.verb == Verb::Shell && !call.arguments.contains_key("changes"))
     }
 
@@ -24,10 +22,8 @@ impl PreparedRequest<'_> {
     pub fn fetched_too_late(&self, path: &str) -> Option<PlanError> {
         let scope = scope_before_probe(self, &self.cluster);
         let creates_it = |call: &&Call| {
-            let created = call
-                .arguments
-                .get("creates")
-                .and_then(|node| eval(&scope, node).ok()?.text());
+            let created =
+                call.arguments.get("creates").and_then(|node| eval(&scope, node).ok()?.text());
             created.is_some_and(|created| self.request.files.absolute(&created) == path)
         };
         let call = self.commands_on_here().find(creates_it)?;

@@ -21,10 +21,7 @@ pub(super) fn resolve_members(
     let scope = scope_before_probe(prepared, "");
     let mut chosen = BTreeSet::new();
     let behind_loops = walk::members_behind_loops(request.checked);
-    for node in walk::member_targets(&prepared.runbook)
-        .into_iter()
-        .chain(behind_loops)
-    {
+    for node in walk::member_targets(&prepared.runbook).into_iter().chain(behind_loops) {
         // A loop whose values aren't known yet may be about any member.
         let hosts = match eval(&scope, node) {
             Ok(Value::Unknown(_)) => hosts::in_group(request.inventory, prepared.group()),
@@ -38,28 +35,17 @@ pub(super) fn resolve_members(
     let group = member_group(&request);
     // Only the inventory says whether these hosts have members.
     let hosts_of = |nodes: Vec<_>| -> BTreeSet<HostName> {
-        nodes
-            .into_iter()
-            .flat_map(|node| eval_hosts(&scope, node).unwrap_or_default())
-            .collect()
+        nodes.into_iter().flat_map(|node| eval_hosts(&scope, node).unwrap_or_default()).collect()
     };
     let installing = hosts_of(walk::install_targets(&prepared.runbook));
     let in_templates = hosts_of(walk::template_targets(&prepared.runbook));
     let in_group = request.inventory.hosts_of(group).unwrap_or_default();
-    chosen.extend(
-        installing
-            .union(&in_templates)
-            .filter(|host| in_group.contains(host))
-            .cloned(),
-    );
+    chosen.extend(installing.union(&in_templates).filter(|host| in_group.contains(host)).cloned());
     if chosen.is_empty() && !walk::arguments_of(&prepared.runbook, Function::Key).is_empty() {
         chosen.extend(in_group);
     }
     for host in installing.difference(&chosen) {
-        match request
-            .inventory
-            .member_spec(host, group, request.connection)
-        {
+        match request.inventory.member_spec(host, group, request.connection) {
             Ok(spec) => prepared.installations.push(spec),
             Err(errors) => problems.extend(hosts::to_problems(errors)),
         }
@@ -86,9 +72,8 @@ pub(super) fn resolve_members(
             .into(),
         );
     }
-    prepared.cluster = clusters
-        .first()
-        .map_or_else(|| request.checked.name().to_owned(), |c| (*c).to_owned());
+    prepared.cluster =
+        clusters.first().map_or_else(|| request.checked.name().to_owned(), |c| (*c).to_owned());
     prepared.members = members;
 }
 
@@ -99,10 +84,8 @@ pub(super) fn whole_cluster(
     watched: &[HostName],
 ) -> Vec<MemberSpec> {
     let request = prepared.request;
-    let mut all = request
-        .inventory
-        .members_of(prepared.group(), request.connection)
-        .unwrap_or_default();
+    let mut all =
+        request.inventory.members_of(prepared.group(), request.connection).unwrap_or_default();
     let scope = scope_before_probe(prepared, &prepared.cluster);
     let mut hosts = walk::disturbed_hosts(&prepared.runbook)
         .into_iter()
@@ -135,9 +118,7 @@ fn member_of_only_cluster<'m>(
     }
     let mut allowed = all.iter().filter(|spec| prepared.is_allowed(&spec.host));
     let first = allowed.next()?;
-    allowed
-        .all(|spec| spec.cluster == first.cluster)
-        .then_some(first)
+    allowed.all(|spec| spec.cluster == first.cluster).then_some(first)
 }
 
 /// Work on a member's host is work on its cluster, even if the runbook doesn't mention etcd. So the
@@ -149,13 +130,9 @@ pub(super) fn resolve_locks(prepared: &mut PreparedRequest<'_>) {
     let (request, group) = (prepared.request, prepared.group().to_owned());
     let scope = scope_before_probe(prepared, &prepared.cluster);
     let steps = walk::all_steps(&prepared.runbook);
-    let worked_on = steps
-        .iter()
-        .filter_map(|step| eval_hosts(&scope, &step.on).ok());
-    let worked_on: BTreeSet<HostName> = worked_on
-        .flatten()
-        .filter(|host| prepared.is_allowed(host))
-        .collect();
+    let worked_on = steps.iter().filter_map(|step| eval_hosts(&scope, &step.on).ok());
+    let worked_on: BTreeSet<HostName> =
+        worked_on.flatten().filter(|host| prepared.is_allowed(host)).collect();
     let clusters_on = |host| request.inventory.clusters_on(host, &group);
     let touched: BTreeSet<String> = worked_on.iter().flat_map(clusters_on).collect();
     let only_cluster = touched.first().filter(|_| touched.len() == 1).cloned();
@@ -184,11 +161,8 @@ pub(super) fn apply_limit(prepared: &mut PreparedRequest<'_>, problems: &mut Vec
     let hosts = target_hosts(&request, &prepared.values);
     match hosts::apply_limit(request.inventory, pattern, &hosts) {
         Ok(allowed) if allowed.is_empty() => problems.push(
-            PlanErrorKind::LimitEmpty {
-                pattern: pattern.to_owned(),
-                hosts: join_names(&hosts),
-            }
-            .into(),
+            PlanErrorKind::LimitEmpty { pattern: pattern.to_owned(), hosts: join_names(&hosts) }
+                .into(),
         ),
         Ok(mut allowed) => {
             // `--limit etcd2` chooses members. Only an exclusion can be meant for a hook's hosts.

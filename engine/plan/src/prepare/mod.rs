@@ -104,10 +104,7 @@ impl PreparedRequest<'_> {
         if walk::uses(&self.runbook, Verb::Setting) {
             needs.merge(verbs::api_setting::needs_after(view));
         }
-        needs.merge(verbs::starting_version::needs_after(
-            self.run_context(),
-            view,
-        ));
+        needs.merge(verbs::starting_version::needs_after(self.run_context(), view));
         needs
     }
 
@@ -120,12 +117,10 @@ impl PreparedRequest<'_> {
     pub(crate) fn host_value_uses(&self) -> Vec<(&Step, HostName)> {
         let scope = scope_before_probe(self, &self.cluster);
         let steps = walk::all_steps(&self.runbook).into_iter();
-        let uses = steps
-            .filter(|step| self.uses_observed_values(step))
-            .flat_map(|step| {
-                let hosts = eval_hosts(&scope, &step.on).unwrap_or_default();
-                hosts.into_iter().map(move |host| (step, host))
-            });
+        let uses = steps.filter(|step| self.uses_observed_values(step)).flat_map(|step| {
+            let hosts = eval_hosts(&scope, &step.on).unwrap_or_default();
+            hosts.into_iter().map(move |host| (step, host))
+        });
         uses.filter(|(_, host)| self.is_allowed(host)).collect()
     }
 
@@ -198,9 +193,7 @@ impl PreparedRequest<'_> {
     /// probed. Snapshots aren't included.
     pub fn upload_sources(&self) -> BTreeSet<String> {
         let scope = scope_before_probe(self, &self.cluster);
-        let calls = walk::steps(self.runbook.body())
-            .into_iter()
-            .flat_map(|step| &step.calls);
+        let calls = walk::steps(self.runbook.body()).into_iter().flat_map(|step| &step.calls);
         calls
             .filter(|call| call.verb == Verb::Upload)
             .filter_map(|call| eval(&scope, call.arguments.get("source")?).ok()?.text())
@@ -223,12 +216,8 @@ impl PreparedRequest<'_> {
         call: &runbook_dsl::checked::Call,
         host: &HostName,
     ) -> Option<&MemberSpec> {
-        let mut others = self
-            .installations
-            .iter()
-            .filter(|_| call.verb == Verb::Install);
-        self.member(host)
-            .or_else(|| others.find(|other| other.host == *host))
+        let mut others = self.installations.iter().filter(|_| call.verb == Verb::Install);
+        self.member(host).or_else(|| others.find(|other| other.host == *host))
     }
 }
 
@@ -295,17 +284,12 @@ fn resolve<'a>(
     tentative.retain(|name, _| !request.checked.is_of_hook(name));
     let mut hosts = target_hosts(request, &tentative);
     for known in [&mut hosts, &mut with_hooks] {
-        *known = in_inventory_order(
-            request,
-            &known.iter().chain(&of_conditions).cloned().collect(),
-        );
+        *known =
+            in_inventory_order(request, &known.iter().chain(&of_conditions).cloned().collect());
     }
     let parameters = parameters::with_inventory(request, known, &hosts, &with_hooks, problems);
     let mut values = parameters.common.clone();
-    let scope = EvalScope {
-        parameters: Some(&parameters),
-        ..scope
-    };
+    let scope = EvalScope { parameters: Some(&parameters), ..scope };
     targets::resolve(request.checked, &scope, &mut values, problems);
     if problems.is_empty() {
         let has_one_value = |name: &str| !request.checked.depends_on_loop(name);
@@ -385,10 +369,7 @@ fn hosts_without_target(
         _ => None,
     });
     // Errors are reported when the step is planned.
-    named
-        .filter_map(|hosts| eval_hosts(&scope, hosts).ok())
-        .flatten()
-        .collect()
+    named.filter_map(|hosts| eval_hosts(&scope, hosts).ok()).flatten().collect()
 }
 
 /// The hosts that an `on`, a `where` or the like is about, unless a target has them. Their variables
@@ -414,13 +395,7 @@ fn condition_hosts(request: &Request<'_>, scope: &EvalScope<'_>) -> Vec<HostName
 }
 
 fn in_inventory_order(request: &Request<'_>, chosen: &BTreeSet<HostName>) -> Vec<HostName> {
-    request
-        .inventory
-        .hosts()
-        .iter()
-        .filter(|h| chosen.contains(*h))
-        .cloned()
-        .collect()
+    request.inventory.hosts().iter().filter(|h| chosen.contains(*h)).cloned().collect()
 }
 
 pub(crate) fn eval_lets(
@@ -434,11 +409,7 @@ pub(crate) fn eval_lets(
     let budget = crate::budget::Budget::default();
     let lets = request.checked.lets().iter();
     for binding in lets.filter(|l| !l.per_host && is_wanted(&l.name.value)) {
-        let scope = EvalScope {
-            values: &*values,
-            budget: Some(&budget),
-            ..*scope
-        };
+        let scope = EvalScope { values: &*values, budget: Some(&budget), ..*scope };
         match eval(&scope, &binding.value) {
             Ok(value) => {
                 values.insert(binding.name.value.clone(), value);

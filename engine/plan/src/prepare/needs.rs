@@ -29,11 +29,8 @@ use crate::{data_needs, guards, host_values, key_values, program, template, walk
 pub(super) fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedError>) {
     let mut all = data_needs::of(&prepared.request);
     all.query.timeout_ms = MEMBER_TIMEOUT_MS;
-    let specs: BTreeMap<HostName, MemberSpec> = prepared
-        .all_members
-        .iter()
-        .map(|m| (m.host.clone(), m.clone()))
-        .collect();
+    let specs: BTreeMap<HostName, MemberSpec> =
+        prepared.all_members.iter().map(|m| (m.host.clone(), m.clone())).collect();
     for (host, spec) in &specs {
         all.hosts.insert(host.clone(), member_needs(prepared, spec));
     }
@@ -99,10 +96,7 @@ fn needs_of_steps(
     let mut all = Vec::new();
     // Texts that are too large for a plan are refused before they are compared with the hosts' files.
     let large_texts = LargeTexts::default();
-    for step in walk::all_steps(&prepared.runbook)
-        .into_iter()
-        .filter(|step| !step.is_here())
-    {
+    for step in walk::all_steps(&prepared.runbook).into_iter().filter(|step| !step.is_here()) {
         let hosts = match eval_hosts(scope, &step.on) {
             Ok(hosts) => hosts,
             Err(problem) => {
@@ -113,13 +107,7 @@ fn needs_of_steps(
         let is_certain = step.when.is_empty() && !scope.awaits_probe(&step.on);
         // Steps don't work on hosts outside `--limit`, so these aren't probed.
         for host in hosts.into_iter().filter(|h| prepared.is_allowed(h)) {
-            match step_needs(
-                prepared,
-                step,
-                &host,
-                None,
-                is_certain.then_some(&large_texts),
-            ) {
+            match step_needs(prepared, step, &host, None, is_certain.then_some(&large_texts)) {
                 Ok(of_step) => all.push(of_step),
                 Err(problem) => problems.push(problem),
             }
@@ -133,9 +121,7 @@ fn needs_of_steps(
 
 /// The run connects to these hosts later.
 fn add_hosts_of_guards(prepared: &PreparedRequest<'_>, scope: &EvalScope<'_>, all: &mut Needs) {
-    let later = walk::guards(&prepared.runbook)
-        .into_iter()
-        .flat_map(GuardUse::built_ins);
+    let later = walk::guards(&prepared.runbook).into_iter().flat_map(GuardUse::built_ins);
     let hosts = later.filter_map(|g| eval_hosts(scope, g.arguments.get("hosts")?).ok());
     for host in hosts.flatten() {
         all.hosts.entry(host).or_default();
@@ -150,9 +136,7 @@ fn is_observed(prepared: &PreparedRequest<'_>, what: Observed) -> bool {
 fn member_needs(prepared: &PreparedRequest<'_>, spec: &MemberSpec) -> ProbeRequest {
     let mut request = member_probe(spec);
     if spec.platform().has_own_host() && is_observed(prepared, Observed::MemberCertificates) {
-        request
-            .certificates
-            .extend(spec.certificate_files().into_iter().map(|(_, path)| path));
+        request.certificates.extend(spec.certificate_files().into_iter().map(|(_, path)| path));
     }
     if spec.platform().has_own_host() && is_observed(prepared, Observed::MemberConfigs) {
         request.merge(&ProbeRequest {
@@ -171,29 +155,23 @@ fn read_calls<T>(
     read: impl Fn(&verbs::VerbCall<'_>) -> Option<T>,
 ) -> Vec<T> {
     let scope = scope_before_probe(prepared, &prepared.cluster);
-    let calls = walk::all_steps(&prepared.runbook)
-        .into_iter()
-        .flat_map(|step| &step.calls);
-    let found = calls
-        .filter(|call| wanted.contains(&call.verb))
-        .filter_map(|call| {
-            let member = prepared.members.first()?;
-            read(&verbs::VerbCall {
-                run: prepared.run_context(),
-                host: &member.host,
-                member: Some(member),
-                arguments: &eval_arguments(&scope, call).ok()?,
-                locals: &BTreeMap::new(),
-            })
-        });
+    let calls = walk::all_steps(&prepared.runbook).into_iter().flat_map(|step| &step.calls);
+    let found = calls.filter(|call| wanted.contains(&call.verb)).filter_map(|call| {
+        let member = prepared.members.first()?;
+        read(&verbs::VerbCall {
+            run: prepared.run_context(),
+            host: &member.host,
+            member: Some(member),
+            arguments: &eval_arguments(&scope, call).ok()?,
+            locals: &BTreeMap::new(),
+        })
+    });
     found.collect()
 }
 
 /// The keys and users that verbs compare.
 fn add_content_needs(prepared: &PreparedRequest<'_>, all: &mut Needs) {
-    for query in read_calls(prepared, &[Verb::RestoreKeys], |call| {
-        verbs::keys::query(call).ok()
-    }) {
+    for query in read_calls(prepared, &[Verb::RestoreKeys], |call| verbs::keys::query(call).ok()) {
         if let Some(path) = &query.snapshot {
             all.snapshots.entry(path.as_str().into()).or_default();
         }
@@ -299,14 +277,9 @@ pub(super) fn step_needs(
         member: prepared.member(host),
         ..scope_before_probe(prepared, &prepared.cluster)
     };
-    let mut all = ProbeRequest {
-        programs: host_values::programs(&scope, step),
-        ..ProbeRequest::default()
-    };
-    let undo = step
-        .calls
-        .iter()
-        .flat_map(|call| call.undo.iter().flatten());
+    let mut all =
+        ProbeRequest { programs: host_values::programs(&scope, step), ..ProbeRequest::default() };
+    let undo = step.calls.iter().flat_map(|call| call.undo.iter().flatten());
     let undo = undo.filter(|call| call.verb.rules().observes.contains(&Observed::HostForUndo));
     let mut needs = Needs::default();
     let mut requests = Vec::new();

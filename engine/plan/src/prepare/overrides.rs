@@ -43,9 +43,7 @@ fn only_reads_own_snapshots(runbook: &CheckedRunbook) -> bool {
 
 fn starts_members(runbook: &CheckedRunbook) -> bool {
     let stopped = Expr::Name("stopped".to_owned());
-    let mut calls = walk::all_steps(runbook)
-        .into_iter()
-        .flat_map(|step| &step.calls);
+    let mut calls = walk::all_steps(runbook).into_iter().flat_map(|step| &step.calls);
     calls.any(|call| {
         let state = call.arguments.get("state");
         call.verb == Verb::Service
@@ -59,10 +57,7 @@ fn accepted_names(runbook: &CheckedRunbook) -> BTreeSet<String> {
     let mut known: BTreeSet<String> = walk::guards(runbook)
         .iter()
         .filter_map(|g| g.override_name.as_ref().map(|n| n.value.clone()))
-        .chain([
-            REPLACE_FILES_OVERRIDE.to_owned(),
-            WITHOUT_HASH_OVERRIDE.to_owned(),
-        ])
+        .chain([REPLACE_FILES_OVERRIDE.to_owned(), WITHOUT_HASH_OVERRIDE.to_owned()])
         .collect();
     if runbook.restores_data() {
         known.extend(guards::RESTORE_OVERRIDES.map(str::to_owned));

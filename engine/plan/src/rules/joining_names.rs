@@ -16,21 +16,11 @@ pub(crate) fn joining_hosts<'a>(
     steps: impl Iterator<Item = &'a PlanStep>,
 ) -> BTreeSet<&'a HostName> {
     let adds = |action: &Action| {
-        matches!(
-            action,
-            Action::ChangeCluster {
-                change: ClusterChange::AddMember { .. },
-                ..
-            }
-        )
+        matches!(action, Action::ChangeCluster { change: ClusterChange::AddMember { .. }, .. })
     };
     steps
         .flat_map(|step| &step.work)
-        .filter(|work| {
-            work.actions
-                .iter()
-                .any(|one| one.may_change() && adds(&one.action))
-        })
+        .filter(|work| work.actions.iter().any(|one| one.may_change() && adds(&one.action)))
         .map(|work| &work.host)
         .collect()
 }
@@ -60,9 +50,7 @@ pub(crate) fn named_after_nodes(
             spec.origins.insert(NAME, "the name of its node".to_owned());
         }
     }
-    let is_renamed = members
-        .iter()
-        .any(|(host, spec)| spec.name != view.specs[host].name);
+    let is_renamed = members.iter().any(|(host, spec)| spec.name != view.specs[host].name);
     is_renamed.then_some(members)
 }
 

@@ -29,13 +29,10 @@ pub(crate) fn refusal(
     });
     pods.find_map(|pod| {
         let includes_pod = |hosts| eval_hosts(&scope, hosts).is_ok_and(|hosts| hosts.contains(pod));
-        let steps = walk::all_steps(runbook)
-            .into_iter()
-            .filter(|step| includes_pod(&step.on));
+        let steps = walk::all_steps(runbook).into_iter().filter(|step| includes_pod(&step.on));
         let calls: Vec<_> = steps.flat_map(|step| &step.calls).collect();
-        let with_undo = calls
-            .iter()
-            .flat_map(|call| [*call].into_iter().chain(call.undo.iter().flatten()));
+        let with_undo =
+            calls.iter().flat_map(|call| [*call].into_iter().chain(call.undo.iter().flatten()));
         // Backups do work on pods, so any other verb explains the refusal better.
         let verb = with_undo
             .filter(|call| !works_on_pod(call, runbook))
@@ -45,10 +42,7 @@ pub(crate) fn refusal(
             .into_iter()
             .flat_map(|used| used.built_ins().map(|guard| (guard, used.span)))
             .find(|(guard, _)| {
-                let hosts = guard
-                    .arguments
-                    .get("members")
-                    .or(guard.arguments.get("hosts"));
+                let hosts = guard.arguments.get("members").or(guard.arguments.get("hosts"));
                 guard.name.entry().asks == Asks::Host
                     && !walk::uses(runbook, Verb::Service)
                     && hosts.is_some_and(includes_pod)
@@ -56,11 +50,7 @@ pub(crate) fn refusal(
         let (word, span) = verb
             .map(|call| (call.verb.as_str(), call.span))
             .or(guard.map(|(guard, span)| (guard.name.as_str(), span)))?;
-        let kind = PlanErrorKind::NeedsHost {
-            word,
-            pod: pod.to_string(),
-            help: instead(runbook),
-        };
+        let kind = PlanErrorKind::NeedsHost { word, pod: pod.to_string(), help: instead(runbook) };
         Some(SpannedError::from(kind).at(span))
     })
 }
@@ -103,32 +93,21 @@ pub(crate) fn add_programs(view: &mut View) {
     });
     let hosts = view.hosts.values_mut().flatten();
     for facts in hosts.filter(|facts| facts.pod.is_some() && facts.tools.is_empty()) {
-        facts.tools.extend(["etcd", "etcdutl"].map(|name| {
-            Tool {
-                name: name.to_owned(),
-                path: format!("{PROGRAM_DIR}/{name}"),
-                version: too_old
-                    .map(|version| version.to_string())
-                    .unwrap_or_default(),
-                restore_bump: name == "etcdutl" && too_old.is_none(),
-                can_restore: name == "etcdutl",
-            }
+        facts.tools.extend(["etcd", "etcdutl"].map(|name| Tool {
+            name: name.to_owned(),
+            path: format!("{PROGRAM_DIR}/{name}"),
+            version: too_old.map(|version| version.to_string()).unwrap_or_default(),
+            restore_bump: name == "etcdutl" && too_old.is_none(),
+            can_restore: name == "etcdutl",
         }));
     }
 }
 
 /// Of the members that respond, or else of their images.
 pub(crate) fn oldest_version(view: &View) -> Option<Version> {
-    let oldest = view
-        .cluster
-        .serving()
-        .filter_map(|(_, status)| Version::parse(&status.version))
-        .min();
-    let pods = view
-        .hosts
-        .values()
-        .flatten()
-        .filter_map(|facts| facts.pod.as_ref());
+    let oldest =
+        view.cluster.serving().filter_map(|(_, status)| Version::parse(&status.version)).min();
+    let pods = view.hosts.values().flatten().filter_map(|facts| facts.pod.as_ref());
     oldest.or_else(|| pods.filter_map(|pod| version_in_tag(&pod.image)).min())
 }
 
@@ -163,10 +142,7 @@ mod tests {
 
     #[test]
     fn only_a_whole_version_in_a_tag_counts() {
-        for image in [
-            "etcd:3.4.23-debian-11-r5",
-            "host:5000/etcd:v3.4.23@sha256:ab",
-        ] {
+        for image in ["etcd:3.4.23-debian-11-r5", "host:5000/etcd:v3.4.23@sha256:ab"] {
             assert_eq!(version_in_tag(image), Some(Version::new(3, 4, 23)));
         }
         for image in ["etcd", "host:5000/etcd", "etcd:3.5", "etcd:1.2.3"] {

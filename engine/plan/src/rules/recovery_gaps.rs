@@ -24,10 +24,7 @@ pub(crate) fn of(view: &View) -> Vec<String> {
         }
         Some(_) => "put ca.crt and ca.key into `pki_dir` where backups are taken",
     };
-    let has_node_keys = found
-        .source
-        .as_ref()
-        .is_some_and(|source| source.has_node_keys);
+    let has_node_keys = found.source.as_ref().is_some_and(|source| source.has_node_keys);
     let specs = || view.specs.values();
     let gaps = [
         (
@@ -77,12 +74,7 @@ fn unrecorded_gaps(found: &SnapshotFacts, view: &View) -> impl Iterator<Item = G
     coverage.add_needs(places, Omission::Unknown);
     let has_api_server = hosts().any(|facts| facts.installed_api_server().is_some());
     if has_api_server && found.kubernetes_keys().next().is_none() {
-        coverage
-            .without_kubernetes_keys
-            .get_or_insert(Omission::Unknown);
+        coverage.without_kubernetes_keys.get_or_insert(Omission::Unknown);
     }
-    coverage
-        .gaps()
-        .into_iter()
-        .filter(move |gap| !recorded.contains(gap))
+    coverage.gaps().into_iter().filter(move |gap| !recorded.contains(gap))
 }

@@ -70,11 +70,7 @@ pub fn rehearsal_cluster(cluster: &str) -> String {
 /// # Errors
 /// The plan has nothing to rehearse.
 pub fn rehearse(plan: &Plan, view: &View) -> Result<Plan, RehearseError> {
-    if let Some(spec) = plan
-        .members
-        .values()
-        .find(|spec| !spec.platform().has_own_host())
-    {
+    if let Some(spec) = plan.members.values().find(|spec| !spec.platform().has_own_host()) {
         let host = spec.host.clone();
         return Err(RehearseError::Pod { host });
     }
@@ -98,9 +94,7 @@ pub fn rehearse(plan: &Plan, view: &View) -> Result<Plan, RehearseError> {
         }
     }
     if !has_copy {
-        return Err(RehearseError::NothingToRestore {
-            runbook: plan.runbook.clone(),
-        });
+        return Err(RehearseError::NothingToRestore { runbook: plan.runbook.clone() });
     }
     for (index, step) in steps.iter_mut().enumerate() {
         step.number = index + 1;
@@ -156,9 +150,7 @@ fn omit(step: &PlanStep) -> PlanStep {
         summaries.push("its hosts are unreachable");
     }
     PlanStep {
-        skipped: Some(SkipReason::NotRehearsed {
-            would_do: summaries.join(", "),
-        }),
+        skipped: Some(SkipReason::NotRehearsed { would_do: summaries.join(", ") }),
         requires: Vec::new(),
         ensures: Vec::new(),
         work: Vec::new(),
@@ -219,10 +211,7 @@ impl RehearsalBuilder<'_> {
         };
         let work = steps.iter().flat_map(|step| &step.work);
         let missing = work.filter_map(|work| {
-            let (spec, facts) = (
-                self.plan.members.get(&work.host)?,
-                self.view.facts(&work.host)?,
-            );
+            let (spec, facts) = (self.plan.members.get(&work.host)?, self.view.facts(&work.host)?);
             let actions = work.actions.iter().map(|planned| &planned.action);
             Some(programs::missing(actions, spec, facts))
         });
@@ -235,9 +224,7 @@ impl RehearsalBuilder<'_> {
     /// The hosts that get a copy.
     fn members(&self) -> Vec<HostName> {
         let work = self.plan.steps().flat_map(|s| &s.work);
-        work.filter(|w| w.actions.iter().any(is_restore))
-            .map(|w| w.host.clone())
-            .collect()
+        work.filter(|w| w.actions.iter().any(is_restore)).map(|w| w.host.clone()).collect()
     }
 
     fn warnings(&self) -> Vec<String> {
@@ -257,11 +244,7 @@ impl RehearsalBuilder<'_> {
     }
 
     fn keep(&self, step: &PlanStep) -> PlanStep {
-        PlanStep {
-            requires: self.guards(&step.requires),
-            ensures: Vec::new(),
-            ..step.clone()
-        }
+        PlanStep { requires: self.guards(&step.requires), ensures: Vec::new(), ..step.clone() }
     }
 
     /// The steps that replace a restoring step: restore, start, read back and remove a copy.
@@ -269,18 +252,14 @@ impl RehearsalBuilder<'_> {
         let wait_s = self.wait_s();
         let mut steps: [Vec<HostWork>; 4] = Default::default();
         for work in &step.work {
-            let (Some(spec), Some(restore)) = (
-                self.plan.members.get(&work.host),
-                work.actions.iter().find(|a| is_restore(a)),
-            ) else {
+            let (Some(spec), Some(restore)) =
+                (self.plan.members.get(&work.host), work.actions.iter().find(|a| is_restore(a)))
+            else {
                 continue;
             };
             let parts = self.copy_actions(spec, restore, wait_s)?;
             for (all, actions) in steps.iter_mut().zip(parts) {
-                all.push(HostWork {
-                    host: work.host.clone(),
-                    actions,
-                });
+                all.push(HostWork { host: work.host.clone(), actions });
             }
         }
         let [restore, start, read, remove] = steps;
@@ -304,12 +283,7 @@ impl RehearsalBuilder<'_> {
 
     /// The runbook's time limit for the start of its members, in seconds.
     fn wait_s(&self) -> u64 {
-        let units: Vec<&str> = self
-            .plan
-            .members
-            .values()
-            .map(|m| m.unit.as_str())
-            .collect();
+        let units: Vec<&str> = self.plan.members.values().map(|m| m.unit.as_str()).collect();
         let starts = |step: &&PlanStep| {
             let actions = step.work.iter().flat_map(|w| &w.actions);
             actions.clone().any(|a| {
@@ -336,19 +310,13 @@ impl RehearsalBuilder<'_> {
         let found = found.as_ref();
         let place = restore.place;
         let planned = |part: Rehearsal, summary: String, change: Change| PlannedAction {
-            action: Action::RehearseMember {
-                dir: dir.clone(),
-                part,
-            },
+            action: Action::RehearseMember { dir: dir.clone(), part },
             summary,
             change,
             undo: Vec::new(),
             place,
         };
-        let remove_action = Action::RehearseMember {
-            dir: dir.clone(),
-            part: Rehearsal::Remove,
-        };
+        let remove_action = Action::RehearseMember { dir: dir.clone(), part: Rehearsal::Remove };
         let mut prepare = planned(
             Rehearsal::Prepare { user: user.clone() },
             format!("make {dir}"),
@@ -411,18 +379,13 @@ impl RehearsalBuilder<'_> {
 
     /// The snapshot as the hosts get it.
     fn snapshot(&self, origin: &DataDirOrigin) -> Option<SnapshotFacts> {
-        self.plan
-            .actions()
-            .find_map(|planned| match &planned.action {
-                Action::Upload {
-                    sha256: Some(sha256),
-                    ..
-                } if *sha256 == origin.snapshot_sha256 => {
-                    let (source, removal) = planned.action.lease_removal()?;
-                    self.view.uploaded_snapshot(source, Some(&removal))
-                }
-                _ => None,
-            })
+        self.plan.actions().find_map(|planned| match &planned.action {
+            Action::Upload { sha256: Some(sha256), .. } if *sha256 == origin.snapshot_sha256 => {
+                let (source, removal) = planned.action.lease_removal()?;
+                self.view.uploaded_snapshot(source, Some(&removal))
+            }
+            _ => None,
+        })
     }
 
     /// Who runs the copy. A dynamic user may end with its unit, and only root can reach an image's files.
@@ -446,11 +409,8 @@ impl RehearsalBuilder<'_> {
         let mut action = action.clone();
         let own_token = format!("rehearsal-{}-{}", self.plan.run, spec.host);
         let own_cluster = format!("{}={PEER_URL}", spec.name);
-        let cluster_id =
-            ids::cluster_id(&own_token, &own_cluster).map_err(|e| RehearseError::Id {
-                host: spec.host.clone(),
-                why: e.to_string(),
-            })?;
+        let cluster_id = ids::cluster_id(&own_token, &own_cluster)
+            .map_err(|e| RehearseError::Id { host: spec.host.clone(), why: e.to_string() })?;
         let mut of_copy = None;
         if let Action::RestoreDataDir {
             data_dir,
@@ -476,11 +436,7 @@ impl RehearsalBuilder<'_> {
         let origin = of_copy.ok_or_else(|| RehearseError::NothingToRestore {
             runbook: self.plan.runbook.clone(),
         })?;
-        Ok(CopyRestore {
-            action,
-            origin,
-            cluster_id,
-        })
+        Ok(CopyRestore { action, origin, cluster_id })
     }
 }
 

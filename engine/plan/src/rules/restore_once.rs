@@ -43,35 +43,22 @@ pub(crate) fn connect(plan: &mut Plan) {
             && step.skipped.is_none()
         {
             for work in &mut step.work {
-                by_host
-                    .entry(&work.host)
-                    .or_default()
-                    .extend(&mut work.actions);
+                by_host.entry(&work.host).or_default().extend(&mut work.actions);
             }
         }
     }
     for mut actions in by_host.into_values() {
         // A program that knows the run's directory may expect the very bytes of the backup there.
-        let may_defragment = !actions
-            .iter()
-            .any(|planned| program_names(&planned.action, &plan.run));
+        let may_defragment =
+            !actions.iter().any(|planned| program_names(&planned.action, &plan.run));
         while let Some(last) = actions.pop() {
-            let Action::RestoreDataDir {
-                snapshot,
-                bump,
-                is_bumped_by_upload,
-                ..
-            } = &last.action
+            let Action::RestoreDataDir { snapshot, bump, is_bumped_by_upload, .. } = &last.action
             else {
                 continue;
             };
             for earlier in &mut actions {
-                if let Action::Upload {
-                    dest,
-                    defragment,
-                    bump: of_upload,
-                    ..
-                } = &mut earlier.action
+                if let Action::Upload { dest, defragment, bump: of_upload, .. } =
+                    &mut earlier.action
                     && dest == snapshot
                 {
                     *defragment |= may_defragment && dest.contains(&plan.run);
@@ -103,13 +90,7 @@ pub(crate) fn keep_own_pages(plan: &mut Plan, view: &View) {
         for work in &mut step.work {
             let limit = view.quota(&work.host).unwrap_or(DEFAULT_QUOTA) / 2;
             for planned in &mut work.actions {
-                if let Action::Upload {
-                    source,
-                    size,
-                    defragment,
-                    ..
-                } = &mut planned.action
-                {
+                if let Action::Upload { source, size, defragment, .. } = &mut planned.action {
                     *defragment &=
                         own_size(&work.host, source, *size).is_none_or(|own| own > limit);
                 }
@@ -144,28 +125,14 @@ fn program_names(action: &Action, run: &str) -> bool {
 fn keep_trial(earlier: &mut [&mut PlannedAction], restore: &mut Action) {
     let member = RestoredMember::of(restore);
     let is_trial = |action: &Action| matches!(action, Action::TrialRestore { .. });
-    if let Some(planned) = earlier
-        .iter_mut()
-        .rfind(|planned| is_trial(&planned.action))
-        && let Action::TrialRestore {
-            tool: tried_with,
-            snapshot: tried,
-            scratch,
-            kept_for,
-            ..
-        } = &mut planned.action
-        && let Action::RestoreDataDir {
-            tool,
-            snapshot,
-            trial,
-            ..
-        } = restore
+    if let Some(planned) = earlier.iter_mut().rfind(|planned| is_trial(&planned.action))
+        && let Action::TrialRestore { tool: tried_with, snapshot: tried, scratch, kept_for, .. } =
+            &mut planned.action
+        && let Action::RestoreDataDir { tool, snapshot, trial, .. } = restore
         && (tool, snapshot) == (tried_with, tried)
     {
         (*kept_for, *trial) = (member, Some(scratch.clone()));
-        planned.undo = vec![Action::RemoveTrial {
-            scratch: scratch.clone(),
-        }];
+        planned.undo = vec![Action::RemoveTrial { scratch: scratch.clone() }];
         planned.change = changes("absent -> kept for the restore");
     }
 }

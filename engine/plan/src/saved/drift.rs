@@ -90,11 +90,7 @@ impl fmt::Display for Drift {
 /// Shortens a SHA-256 to its first digits; other values stay.
 fn shorten_digest(value: &str) -> String {
     let is_digest = value.len() == 64 && value.bytes().all(|b| b.is_ascii_hexdigit());
-    if is_digest {
-        format!("{}..", &value[..12])
-    } else {
-        value.to_owned()
-    }
+    if is_digest { format!("{}..", &value[..12]) } else { value.to_owned() }
 }
 
 /// The differences between a saved plan and the plan that the same request gives now. If there are
@@ -193,21 +189,13 @@ pub fn diff_sources(before: &[Source], now: &[Source]) -> Vec<Drift> {
         });
         named.collect()
     };
-    diff_resources(
-        &DriftLocation::Control,
-        &to_resources(before),
-        &to_resources(now),
-    )
+    diff_resources(&DriftLocation::Control, &to_resources(before), &to_resources(now))
 }
 
 /// The differences between facts, except for the leader.
 pub fn diff_facts(before: &Facts, now: &Facts) -> Vec<Drift> {
     let mut out = diff_resources(&DriftLocation::Control, &before.control, &now.control);
-    out.extend(diff_resources(
-        &DriftLocation::Cluster,
-        &before.cluster,
-        &now.cluster,
-    ));
+    out.extend(diff_resources(&DriftLocation::Cluster, &before.cluster, &now.cluster));
     // A later release may read more files. If they matter, the plans differ, too.
     let is_newly_read = |drift: &Drift| {
         let kinds = ["file ", "directory ", "certificate "];
@@ -227,17 +215,11 @@ pub fn diff_inventory(
     connections: &BTreeMap<HostName, Connection>,
     members: &BTreeMap<HostName, MemberSpec>,
 ) -> Vec<Drift> {
-    let before = facts
-        .hosts
-        .iter()
-        .filter_map(|(host, of)| Some((host, of.get("connection")?.clone())));
-    let now = connections
-        .iter()
-        .map(|(host, connection)| (host, connection_properties(connection)));
-    diff_hosts(
-        &inventory_resources(before, &plan.members),
-        &inventory_resources(now, members),
-    )
+    let before =
+        facts.hosts.iter().filter_map(|(host, of)| Some((host, of.get("connection")?.clone())));
+    let now =
+        connections.iter().map(|(host, connection)| (host, connection_properties(connection)));
+    diff_hosts(&inventory_resources(before, &plan.members), &inventory_resources(now, members))
 }
 
 /// The differences between how a run's hosts were reached when it started, and what the inventory
@@ -257,10 +239,7 @@ pub fn diff_connections(
         .iter()
         .filter(|(host, _)| recorded.hosts.contains_key(*host))
         .map(|(host, connection)| (host, connection_properties(connection)));
-    diff_hosts(
-        &inventory_resources(before, planned),
-        &inventory_resources(now, members),
-    )
+    diff_hosts(&inventory_resources(before, planned), &inventory_resources(now, members))
 }
 
 /// What an inventory says about each host.
@@ -276,10 +255,7 @@ fn inventory_resources<'a>(
     for (host, spec) in members {
         let resources = all.entry(host.clone()).or_default();
         // The planner sets this, and no inventory can.
-        let declared = MemberSpec {
-            has_maintenance_pod: false,
-            ..spec.clone()
-        };
+        let declared = MemberSpec { has_maintenance_pod: false, ..spec.clone() };
         resources.insert("inventory".to_owned(), flatten(&declared));
     }
     all
@@ -380,10 +356,7 @@ fn describe(of: &Properties) -> String {
 fn request_resources(asked: &PlanRequest) -> Resources {
     let mut out = Resources::new();
     let mut put = |resource: &str, value: String| {
-        out.insert(
-            resource.to_owned(),
-            Properties::from([(String::new(), value)]),
-        );
+        out.insert(resource.to_owned(), Properties::from([(String::new(), value)]));
     };
     put("limit", asked.limit.clone().unwrap_or_default());
     put("group", asked.group.clone().unwrap_or_default());
@@ -406,10 +379,8 @@ fn with_run_id(saved: &SavedPlan, run: &str) -> Result<SavedPlan, serde_json::Er
         for planned in actions {
             if let Action::RestoreDataDir { origin, .. } = &mut planned.action {
                 origin.cluster_id.clear();
-            } else if let Action::WriteFile {
-                content: FileContent::Patched(patch),
-                ..
-            } = &mut planned.action
+            } else if let Action::WriteFile { content: FileContent::Patched(patch), .. } =
+                &mut planned.action
             {
                 patch.sha256.clear();
                 patch.bases.iter_mut().for_each(|base| base.sha256.clear());

@@ -47,29 +47,14 @@ pub fn collect_facts(
         hosts.insert(host.clone(), resources);
     }
     let is_planned = |host: &HostName| plan.members.contains_key(host);
-    for (host, probe) in view
-        .cluster
-        .members
-        .iter()
-        .filter(|(host, _)| is_planned(host))
-    {
+    for (host, probe) in view.cluster.members.iter().filter(|(host, _)| is_planned(host)) {
         let resources = hosts.entry(host.clone()).or_default();
         resources.insert("member".to_owned(), member_properties(probe));
     }
-    let names: Vec<HostName> = view
-        .cluster
-        .members
-        .keys()
-        .filter(|host| is_planned(host))
-        .cloned()
-        .collect();
+    let names: Vec<HostName> =
+        view.cluster.members.keys().filter(|host| is_planned(host)).cloned().collect();
     Facts {
-        control: control_facts(
-            &view.snapshots,
-            &upload_digests(plan),
-            &plan.members,
-            connections,
-        ),
+        control: control_facts(&view.snapshots, &upload_digests(plan), &plan.members, connections),
         cluster: view
             .cluster
             .membership()
@@ -83,10 +68,8 @@ pub fn collect_facts(
 
 /// Gives the facts in a saved plan of the first release the words that they have now.
 pub(crate) fn rename_earlier_facts(facts: &mut Facts) {
-    const NAMES: [(&str, &str); 2] = [
-        ("sha256 of what it means", "resolved sha256"),
-        ("knows a leader", "has a leader"),
-    ];
+    const NAMES: [(&str, &str); 2] =
+        [("sha256 of what it means", "resolved sha256"), ("knows a leader", "has a leader")];
     let all = facts.hosts.values_mut().chain([&mut facts.control]);
     for properties in all.flat_map(Resources::values_mut) {
         for (earlier, now) in NAMES {
@@ -105,11 +88,9 @@ pub fn upload_digests(plan: &Plan) -> BTreeMap<String, String> {
     let actions = plan.steps().flat_map(|s| &s.work).flat_map(|w| &w.actions);
     actions
         .filter_map(|planned| match &planned.action {
-            Action::Upload {
-                source,
-                sha256: Some(sha256),
-                ..
-            } => Some((source.to_string(), sha256.clone())),
+            Action::Upload { source, sha256: Some(sha256), .. } => {
+                Some((source.to_string(), sha256.clone()))
+            }
             _ => None,
         })
         .collect()
@@ -124,10 +105,7 @@ pub fn control_facts(
 ) -> Resources {
     let mut resources = Resources::new();
     let digest = inventory_digest(members, connections);
-    resources.insert(
-        "inventory".to_owned(),
-        to_properties([("resolved sha256", digest)]),
-    );
+    resources.insert("inventory".to_owned(), to_properties([("resolved sha256", digest)]));
     for (path, found) in snapshots {
         resources.insert(
             format!("snapshot {path}"),
@@ -137,14 +115,10 @@ pub fn control_facts(
             ]),
         );
     }
-    let other_uploads = uploads
-        .iter()
-        .filter(|(path, _)| !snapshots.contains_key(*path));
+    let other_uploads = uploads.iter().filter(|(path, _)| !snapshots.contains_key(*path));
     for (path, sha256) in other_uploads {
-        resources.insert(
-            format!("file to upload {path}"),
-            to_properties([("sha256", sha256.clone())]),
-        );
+        resources
+            .insert(format!("file to upload {path}"), to_properties([("sha256", sha256.clone())]));
     }
     resources
 }
@@ -165,19 +139,12 @@ fn inventory_digest(
 
 /// Whether the plan changes anything on a host. Only then does it matter if the host was rebooted.
 fn changes_host(plan: &Plan, host: &HostName) -> bool {
-    let work = plan
-        .steps()
-        .flat_map(|s| &s.work)
-        .filter(|w| w.host == *host);
-    work.flat_map(|w| &w.actions)
-        .any(|a| !matches!(a.change, Change::None { .. } | Change::Reads))
+    let work = plan.steps().flat_map(|s| &s.work).filter(|w| w.host == *host);
+    work.flat_map(|w| &w.actions).any(|a| !matches!(a.change, Change::None { .. } | Change::Reads))
 }
 
 fn to_properties<const N: usize>(properties: [(&str, String); N]) -> Properties {
-    properties
-        .into_iter()
-        .map(|(k, v)| (k.to_owned(), v))
-        .collect()
+    properties.into_iter().map(|(k, v)| (k.to_owned(), v)).collect()
 }
 
 fn yes_no(b: bool) -> String {
@@ -203,21 +170,15 @@ pub fn connection_properties(connection: &Connection) -> Properties {
     let become_user = connection.r#become.as_ref().map(|b| b.user.clone());
     let or_none = |text: Option<String>| text.unwrap_or_else(|| "not set".to_owned());
     let mut properties = to_properties([
-        (
-            "transport",
-            format!("{:?}", connection.transport).to_lowercase(),
-        ),
+        ("transport", format!("{:?}", connection.transport).to_lowercase()),
         ("address", connection.address.clone()),
         ("port", or_none(connection.port.map(|p| p.to_string()))),
         ("user", or_none(connection.user.clone())),
         ("private key", or_none(connection.private_key_file.clone())),
         ("become", or_none(become_user)),
     ]);
-    properties.extend(
-        connection
-            .kubectl
-            .map(|kubectl| ("kubectl".to_owned(), kubectl.flags.join(" "))),
-    );
+    properties
+        .extend(connection.kubectl.map(|kubectl| ("kubectl".to_owned(), kubectl.flags.join(" "))));
     properties
 }
 
@@ -253,21 +214,14 @@ fn host_resources(found: &HostFacts, is_changed: bool) -> Resources {
     }
     for (path, data) in &found.data_dirs {
         let mut properties = data_dir_properties(data);
-        let runs = found
-            .etcd_processes
-            .iter()
-            .any(|p| p.data_dir.as_ref() == Some(path));
+        let runs = found.etcd_processes.iter().any(|p| p.data_dir.as_ref() == Some(path));
         properties.insert("used by a process".to_owned(), yes_no(runs));
         put("data dir", path, properties);
     }
     for (port, listener) in &found.ports {
         let holder = listener.as_ref().map(|l| l.command.clone());
         let holder = holder.unwrap_or_else(|| NO_PROCESS.to_owned());
-        put(
-            "port",
-            &port.to_string(),
-            to_properties([("held by", holder)]),
-        );
+        put("port", &port.to_string(), to_properties([("held by", holder)]));
     }
     for (user, exists) in &found.users {
         put("user", user, to_properties([("exists", yes_no(*exists))]));
@@ -314,9 +268,7 @@ fn file_properties(file: &FileFacts) -> Properties {
     }
     if file.secret {
         // With a digest, a reader of the plan could test guesses.
-        let time = file
-            .modified_s
-            .and_then(|s| jiff::Timestamp::from_second(s).ok());
+        let time = file.modified_s.and_then(|s| jiff::Timestamp::from_second(s).ok());
         properties.extend(time.map(|time| ("modified".to_owned(), time.to_string())));
         return properties;
     }
@@ -375,11 +327,8 @@ fn member_properties(probe: &MemberProbe) -> Properties {
 }
 
 fn status_properties(status: &MemberStatus) -> Properties {
-    let mut alarms: Vec<String> = status
-        .alarms
-        .iter()
-        .map(|a| format!("{} of {:x}", a.kind, a.member_id))
-        .collect();
+    let mut alarms: Vec<String> =
+        status.alarms.iter().map(|a| format!("{} of {:x}", a.kind, a.member_id)).collect();
     alarms.sort();
     to_properties([
         ("serves", "yes".to_owned()),

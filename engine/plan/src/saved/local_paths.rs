@@ -92,16 +92,12 @@ fn visit_paths(action: &mut Action, mut visit: impl FnMut(&mut String)) {
         *source = path.into();
     }
     let others = match action {
-        Action::SaveSnapshot {
-            dest,
-            onto: Some(ReplayBase::Backup { path }),
-            ..
-        } => vec![dest, path],
-        Action::SaveSnapshot {
-            dest,
-            onto: Some(ReplayBase::Salvage { donors, .. }),
-            ..
-        } => donors.backups.iter_mut().chain([dest]).collect(),
+        Action::SaveSnapshot { dest, onto: Some(ReplayBase::Backup { path }), .. } => {
+            vec![dest, path]
+        }
+        Action::SaveSnapshot { dest, onto: Some(ReplayBase::Salvage { donors, .. }), .. } => {
+            donors.backups.iter_mut().chain([dest]).collect()
+        }
         Action::SaveSnapshot { dest: path, .. } => vec![path],
         Action::RestoreSecrets { dir, aside, .. } => vec![dir, aside],
         Action::StoreBackup { dest } | Action::Download { dest, .. } => vec![dest],

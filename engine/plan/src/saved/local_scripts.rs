@@ -31,47 +31,30 @@ const EXTENSIONS: [&str; 7] = ["sh", "bash", "py", "pl", "rb", "js", "awk"];
 /// Each script by its path as the program names it, so that another checkout has the same ones.
 pub fn local_scripts(plan: &Plan, files: &dyn Files) -> Resources {
     let work = plan.all_steps().flat_map(|step| &step.work);
-    let planned = work
-        .filter(|work| work.host.is_here())
-        .flat_map(|work| &work.actions);
+    let planned = work.filter(|work| work.host.is_here()).flat_map(|work| &work.actions);
     let mut paths = BTreeSet::new();
     for action in planned.flat_map(|planned| planned.undo.iter().chain([&planned.action])) {
-        if let Action::Shell {
-            script, check, env, ..
-        } = action
-        {
+        if let Action::Shell { script, check, env, .. } = action {
             for program in check.iter().chain([script]) {
                 paths.extend(scripts_of(program, env, |path| files.text(path)));
             }
         }
     }
-    for program in plan
-        .guards()
-        .flat_map(|planned| planned.guard.local_programs())
-    {
-        paths.extend(scripts_of(&program.script, &program.env, |path| {
-            files.text(path)
-        }));
+    for program in plan.guards().flat_map(|planned| planned.guard.local_programs()) {
+        paths.extend(scripts_of(&program.script, &program.env, |path| files.text(path)));
     }
     paths.iter().map(|path| resource(path, files)).collect()
 }
 
 /// The scripts that a saved plan has recorded, as they are now. Earlier releases recorded none.
 pub fn recorded_scripts(recorded: &Resources, files: &dyn Files) -> Resources {
-    let paths = recorded
-        .keys()
-        .filter_map(|name| name.strip_prefix(LOCAL_SCRIPT));
+    let paths = recorded.keys().filter_map(|name| name.strip_prefix(LOCAL_SCRIPT));
     paths.map(|path| resource(path, files)).collect()
 }
 
 fn resource(path: &str, files: &dyn Files) -> (String, Properties) {
-    let digest = files
-        .digest(path)
-        .map_or_else(|why| why, |found| found.sha256);
-    (
-        format!("{LOCAL_SCRIPT}{path}"),
-        Properties::from([("sha256".to_owned(), digest)]),
-    )
+    let digest = files.digest(path).map_or_else(|why| why, |found| found.sha256);
+    (format!("{LOCAL_SCRIPT}{path}"), Properties::from([("sha256".to_owned(), digest)]))
 }
 
 /// The text files that a program runs, or that it names and that look like scripts. Other files don't
@@ -106,10 +89,7 @@ fn scripts_of(
         let extension = word.rsplit_once('.').map_or("", |(_, extension)| extension);
         let is_run = is_command || interpreted.contains(&word) || EXTENSIONS.contains(&extension);
         let is_script = |text: String| !text.contains('\0') && (is_run || text.starts_with("#!"));
-        let paths = directories
-            .iter()
-            .chain([&""])
-            .map(|dir| Path::new(dir).join(word));
+        let paths = directories.iter().chain([&""]).map(|dir| Path::new(dir).join(word));
         let paths = paths.map(|path| path.display().to_string());
         found.extend(paths.filter(|path| read(path).is_some_and(is_script)));
     }
@@ -119,8 +99,7 @@ fn scripts_of(
 /// The program's text with its variables filled in, and without quotation marks.
 fn with_values(program: &str, env: &[(String, String)]) -> String {
     let fill = |text: String, (name, value): &(String, String)| {
-        text.replace(&format!("${{{name}}}"), value)
-            .replace(&format!("${name}"), value)
+        text.replace(&format!("${{{name}}}"), value).replace(&format!("${name}"), value)
     };
     env.iter().fold(program.replace(['"', '\''], ""), fill)
 }

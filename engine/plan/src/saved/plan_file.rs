@@ -75,9 +75,7 @@ pub fn write_plan_file(saved: &SavedPlan) -> Result<(String, String), serde_json
 /// # Errors
 /// It isn't a plan file, or was changed after it was saved.
 pub fn read_plan_file(text: &str) -> Result<PlanFile, PlanFileError> {
-    let form_error = |e: serde_json::Error| PlanFileError::Form {
-        detail: e.to_string(),
-    };
+    let form_error = |e: serde_json::Error| PlanFileError::Form { detail: e.to_string() };
     let json: Json = serde_json::from_str(text).map_err(form_error)?;
     if json.get("what").and_then(Json::as_str) != Some(SAVED_PLAN_KIND) {
         return Err(PlanFileError::Form {
@@ -86,18 +84,13 @@ pub fn read_plan_file(text: &str) -> Result<PlanFile, PlanFileError> {
     }
     // Checked first, because another version may have other fields.
     let Some(version @ 1..) = json["version"].as_u64() else {
-        return Err(PlanFileError::Form {
-            detail: "it has no version".to_owned(),
-        });
+        return Err(PlanFileError::Form { detail: "it has no version".to_owned() });
     };
     Format::SAVED_PLAN.check(version)?;
     let document: Document = serde_json::from_value(json).map_err(form_error)?;
     let found = digest(&document.content);
     if found != document.sha256 {
-        return Err(PlanFileError::Edited {
-            said: document.sha256,
-            found,
-        });
+        return Err(PlanFileError::Edited { said: document.sha256, found });
     }
     Format::PLAN.check(document.content["plan"]["version"].as_u64().unwrap_or(1))?;
     let mut saved =
@@ -106,10 +99,7 @@ pub fn read_plan_file(text: &str) -> Result<PlanFile, PlanFileError> {
             Unreadable::Invalid(error) => form_error(error),
         })?;
     rename_earlier_facts(&mut saved.facts);
-    Ok(PlanFile {
-        saved,
-        digest: found,
-    })
+    Ok(PlanFile { saved, digest: found })
 }
 
 /// Covers every field, including unknown ones.

@@ -56,10 +56,9 @@ pub fn saved_arguments(
 fn absolute_paths(ty: &Type, value: &Json, files: &dyn Files) -> Json {
     match (ty, value) {
         (Type::Optional(of), value) => absolute_paths(of, value, files),
-        (Type::List(of), Json::Array(items)) => items
-            .iter()
-            .map(|item| absolute_paths(of, item, files))
-            .collect(),
+        (Type::List(of), Json::Array(items)) => {
+            items.iter().map(|item| absolute_paths(of, item, files)).collect()
+        }
         // A list as written on the command line.
         (Type::List(_), Json::String(text)) => {
             let parts = text.split(',').map(str::trim).filter(|p| !p.is_empty());

@@ -59,32 +59,20 @@ pub fn supply_secrets(
         PlanItem::Step(step) => Some(step.as_mut()),
         _ => None,
     });
-    for step in steps
-        .chain(&mut plan.failure_steps)
-        .filter(|step| may_run(step))
-    {
+    for step in steps.chain(&mut plan.failure_steps).filter(|step| may_run(step)) {
         for work in &mut step.work {
             for planned in &mut work.actions {
-                if let Action::WriteFile {
-                    path,
-                    content: FileContent::Secret(file),
-                    ..
-                } = &mut planned.action
+                if let Action::WriteFile { path, content: FileContent::Secret(file), .. } =
+                    &mut planned.action
                 {
                     file.text = Some(source.render(path, file, &work.host)?);
                 } else if let Action::RestoreKeys { restore, .. } = &mut planned.action
-                    && let Some(KeyPut {
-                        value: FileContent::Secret(file),
-                        ..
-                    }) = &mut restore.put
+                    && let Some(KeyPut { value: FileContent::Secret(file), .. }) = &mut restore.put
                 {
                     file.text = Some(source.render("the key's value", file, &work.host)?);
                     // After a lost answer, the undo knows the run's write only by its value.
                     for undo in &mut planned.undo {
-                        if let Action::RestoreKeys {
-                            restore: undone, ..
-                        } = undo
-                        {
+                        if let Action::RestoreKeys { restore: undone, .. } = undo {
                             undone.put.clone_from(&restore.put);
                         }
                     }
@@ -93,10 +81,8 @@ pub fn supply_secrets(
                         variable.text =
                             Some(source.find_planned(&variable.secret, &work.host)?.text);
                     }
-                } else if let Action::ChangeCluster {
-                    change: ClusterChange::Auth { auth },
-                    ..
-                } = &mut planned.action
+                } else if let Action::ChangeCluster { change: ClusterChange::Auth { auth }, .. } =
+                    &mut planned.action
                     && let Some(password) = auth.password_mut()
                 {
                     password.text = Some(source.find_planned(&password.secret, &work.host)?.text);
@@ -116,9 +102,7 @@ impl PreparedRequest<'_> {
             .values()
             .chain([&self.parameters.common])
             .flat_map(BTreeMap::values);
-        all.flat_map(Value::secrets)
-            .map(|secret| secret.text.clone())
-            .collect()
+        all.flat_map(Value::secrets).map(|secret| secret.text.clone()).collect()
     }
 }
 
@@ -217,17 +201,10 @@ impl SecretSource<'_> {
             }
         };
         let of = || Box::new(Type::Secret);
-        let types = if are_several {
-            vec![Type::List(of()), Type::Map(of())]
-        } else {
-            vec![Type::Secret]
-        };
-        let values = types
-            .iter()
-            .filter_map(|ty| read_value(name, raw.as_ref()?, ty));
-        Ok(values
-            .flat_map(|value| value.secrets().cloned().collect::<Vec<_>>())
-            .collect())
+        let types =
+            if are_several { vec![Type::List(of()), Type::Map(of())] } else { vec![Type::Secret] };
+        let values = types.iter().filter_map(|ty| read_value(name, raw.as_ref()?, ty));
+        Ok(values.flat_map(|value| value.secrets().cloned().collect::<Vec<_>>()).collect())
     }
 
     /// `item` is a parameter, or one of its values.
@@ -239,10 +216,7 @@ impl SecretSource<'_> {
                 return Err(SecretError::Different(item.to_owned()));
             }
             return Err(match self.inventory.closed_vault(host) {
-                Some(vault) => SecretError::InVault {
-                    name: name.to_owned(),
-                    vault,
-                },
+                Some(vault) => SecretError::InVault { name: name.to_owned(), vault },
                 None => SecretError::Missing(name.to_owned()),
             });
         };

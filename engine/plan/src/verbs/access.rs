@@ -16,10 +16,7 @@ fn removes(call: &VerbCall<'_>) -> bool {
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     if call.arguments.contains_key("keep") {
         // The file may be huge or secret, so it is neither read nor hashed.
-        return Ok(ProbeRequest {
-            room: true,
-            ..path_needs(call)?
-        });
+        return Ok(ProbeRequest { room: true, ..path_needs(call)? });
     }
     if removes(call) {
         return file::path_needs(call);
@@ -87,10 +84,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
 /// The mode, owner and group that a call names.
 pub(super) fn wanted(context: &VerbContext<'_>) -> PlanResult<AccessChange> {
     let call = &context.call;
-    let has_mode = call
-        .arguments
-        .get("mode")
-        .is_some_and(|mode| *mode != Value::Unset);
+    let has_mode = call.arguments.get("mode").is_some_and(|mode| *mode != Value::Unset);
     let wanted = AccessChange {
         mode: has_mode.then(|| call.mode(0)).transpose()?,
         owner: call.known_text("owner")?,
@@ -141,21 +135,13 @@ fn with_kept_owner(named: Access, found: &FileFacts, user: &str) -> Option<Acces
     if user != "root" && kept.owner.as_ref().is_some_and(|owner| owner != user) {
         return None;
     }
-    Some(Access {
-        mode: named.mode,
-        owner: kept.owner,
-        group: named.group.or(kept.group),
-    })
+    Some(Access { mode: named.mode, owner: kept.owner, group: named.group.or(kept.group) })
 }
 
 /// A directory that the run creates is only among the directories.
 pub(super) fn current(facts: &HostFacts, path: &str) -> FileFacts {
     let file = facts.files.get(path).cloned().unwrap_or_default();
-    match facts
-        .dirs
-        .get(path)
-        .filter(|dir| dir.exists && file.kind != FileKind::Link)
-    {
+    match facts.dirs.get(path).filter(|dir| dir.exists && file.kind != FileKind::Link) {
         Some(dir) => FileFacts {
             kind: FileKind::Dir,
             mode: dir.mode,
@@ -173,24 +159,15 @@ fn check_names(context: &VerbContext<'_>, wanted: &AccessChange) -> PlanResult<(
     // `user` also creates a group.
     let is_new = |name: &str| {
         is_user(name, facts)
-            && !context
-                .observed
-                .facts(host)
-                .is_some_and(|before| is_user(name, before))
+            && !context.observed.facts(host).is_some_and(|before| is_user(name, before))
     };
     let is_always_known = |name: &str| name == "root" || name.parse::<u32>().is_ok();
-    let owner = wanted
-        .owner
-        .iter()
-        .map(|name| ("user", name, is_user(name, facts)));
+    let owner = wanted.owner.iter().map(|name| ("user", name, is_user(name, facts)));
     let group = wanted
         .group
         .iter()
         .map(|name| ("group", name, facts.groups.contains(name) || is_new(name)));
-    match owner
-        .chain(group)
-        .find(|(_, name, exists)| !exists && !is_always_known(name))
-    {
+    match owner.chain(group).find(|(_, name, exists)| !exists && !is_always_known(name)) {
         Some((kind, name, _)) => refuse(
             format!("`{host}` has no {kind} {}", quoted(name)),
             match name.split_once(':') {
@@ -211,12 +188,7 @@ fn draft(path: &str, wanted: &AccessChange, before: Option<&Access>) -> ActionDr
     };
     let result = before.map(|before| wanted.applied_to(before));
     let (change, undo) = match before.zip(result.as_ref()) {
-        None => (
-            Change::Unknown {
-                why: "an earlier line may create it".to_owned(),
-            },
-            None,
-        ),
+        None => (Change::Unknown { why: "an earlier line may create it".to_owned() }, None),
         Some((before, result)) if before == result => (unchanged("as it should be"), None),
         Some((before, result)) => {
             let [owner, group] =
@@ -227,10 +199,7 @@ fn draft(path: &str, wanted: &AccessChange, before: Option<&Access>) -> ActionDr
                 group: wanted.group.as_ref().and(before.group.clone()),
             };
             let parts = host_files::access_change(before.mode, owner, group, result);
-            (
-                changes(parts.join(", ")),
-                Some(action(&back, Some(before.clone()))),
-            )
+            (changes(parts.join(", ")), Some(action(&back, Some(before.clone()))))
         }
     };
     ActionDraft {
@@ -256,15 +225,9 @@ mod tests {
 
     #[test]
     fn changes_and_undoes_only_what_is_named() {
-        let before = Access {
-            mode: 0o644,
-            owner: Some("root".into()),
-            group: Some("adm".into()),
-        };
-        let owner = |name: &str| AccessChange {
-            owner: Some(name.into()),
-            ..AccessChange::default()
-        };
+        let before = Access { mode: 0o644, owner: Some("root".into()), group: Some("adm".into()) };
+        let owner =
+            |name: &str| AccessChange { owner: Some(name.into()), ..AccessChange::default() };
         let planned = draft("/k", &owner("etcd"), Some(&before));
         assert_eq!(planned.change, changes("owner root -> etcd"));
         let undo = Action::SetAccess {
@@ -296,10 +259,7 @@ mod tests {
         assert_eq!(written(access(None, None), "app"), Some(found.access()));
         assert_eq!(written(access(None, None), "ops"), None);
         let other_group = access(Some("app"), Some("web"));
-        assert_eq!(
-            written(access(None, Some("web")), "root"),
-            Some(other_group)
-        );
+        assert_eq!(written(access(None, Some("web")), "root"), Some(other_group));
         let taken_over = access(Some("ops"), None);
         assert_eq!(written(taken_over.clone(), "ops"), Some(taken_over));
     }

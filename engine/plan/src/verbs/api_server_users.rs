@@ -37,10 +37,7 @@ pub(crate) fn needs(hosts: Vec<HostName>) -> Needs {
         ..ProbeRequest::default()
     };
     Needs {
-        hosts: hosts
-            .into_iter()
-            .map(|host| (host, request.clone()))
-            .collect(),
+        hosts: hosts.into_iter().map(|host| (host, request.clone())).collect(),
         keys: [kubernetes_key()].into(),
         ..Needs::default()
     }
@@ -53,19 +50,12 @@ pub(super) fn missing(context: &VerbContext<'_>, state: &AuthState) -> PlanResul
     let keys = view.keys.get(&kubernetes_key());
     let has_objects = matches!(keys, Some(Ok(keys)) if !keys.live.is_empty());
     let (mut names, mut unknown) = (Vec::new(), None);
-    for (host, facts) in view
-        .hosts
-        .keys()
-        .filter_map(|host| Some((host, view.facts(host)?)))
-    {
+    for (host, facts) in view.hosts.keys().filter_map(|host| Some((host, view.facts(host)?))) {
         let found = facts.installed_api_server();
         let Some(found) = found.filter(|found| has_objects || may_use(found, members)) else {
             continue;
         };
-        if members
-            .iter()
-            .any(|spec| ignores_certificates(context, spec))
-        {
+        if members.iter().any(|spec| ignores_certificates(context, spec)) {
             return refuse_with_offer(
                 format!(
                     "this would lock the API server on `{host}` out: it can only log in with a certificate, and etcd doesn't ask for one"
@@ -86,10 +76,7 @@ pub(super) fn missing(context: &VerbContext<'_>, state: &AuthState) -> PlanResul
     }
     let unfound = "the cluster has Kubernetes' objects, but no API server was found";
     let unknown = unknown.or_else(|| (has_objects && names.is_empty()).then(|| unfound.to_owned()));
-    let has_other_user = state
-        .users
-        .keys()
-        .any(|user| user != ROOT && is_let_in(state, user));
+    let has_other_user = state.users.keys().any(|user| user != ROOT && is_let_in(state, user));
     if let Some(why) = unknown.filter(|_| !has_other_user) {
         return refuse(
             format!("this may lock Kubernetes' API servers out: {why}"),
@@ -108,10 +95,7 @@ pub(super) fn missing(context: &VerbContext<'_>, state: &AuthState) -> PlanResul
             );
         }
         let (password, role) = (None, ROOT.to_owned());
-        changes.push(AuthChange::AddUser {
-            user: user.clone(),
-            password,
-        });
+        changes.push(AuthChange::AddUser { user: user.clone(), password });
         changes.push(AuthChange::GrantRole { user, role });
     }
     Ok(changes)
@@ -126,25 +110,18 @@ fn may_use(found: &EtcdServers, members: &[MemberSpec]) -> bool {
         })
     };
     found.endpoints.as_ref().ok().is_none_or(|all| {
-        all.iter()
-            .any(|endpoint| EndpointUrl::parse(endpoint).is_none_or(may_be_member))
+        all.iter().any(|endpoint| EndpointUrl::parse(endpoint).is_none_or(may_be_member))
     })
 }
 
 fn certificate_name(found: &EtcdServers, facts: &HostFacts) -> Option<String> {
     let [_, certificate, _] = found.tls_files();
-    inspect(facts.certificates.get(certificate?)?)
-        .ok()?
-        .common_name
+    inspect(facts.certificates.get(certificate?)?).ok()?.common_name
 }
 
 /// Whether a user may read and write Kubernetes' keys.
 fn is_let_in(state: &AuthState, user: &str) -> bool {
-    let roles = state
-        .users
-        .get(user)
-        .into_iter()
-        .flat_map(|found| &found.roles);
+    let roles = state.users.get(user).into_iter().flat_map(|found| &found.roles);
     let mut grants = roles.filter_map(|role| state.roles.get(role)).flatten();
     let key = KUBERNETES_KEY.as_bytes();
     state.is_root(user)

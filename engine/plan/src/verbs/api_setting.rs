@@ -17,10 +17,7 @@ use crate::{host_files, shown_files};
 pub(super) const API_SERVER: &str = "kube-apiserver";
 
 fn service() -> Service<'static> {
-    Service {
-        name: API_SERVER.to_owned(),
-        member: None,
-    }
+    Service { name: API_SERVER.to_owned(), member: None }
 }
 
 pub(super) fn needs() -> ProbeRequest {
@@ -34,11 +31,7 @@ fn launch_files(facts: &HostFacts) -> Vec<(String, Format)> {
     };
     match service.runtime().manifest_path() {
         Some(path) => vec![(path, Format::Manifest)],
-        None => service
-            .sources
-            .iter()
-            .map(|path| (path.clone(), Format::Unit))
-            .collect(),
+        None => service.sources.iter().map(|path| (path.clone(), Format::Unit)).collect(),
     }
 }
 
@@ -49,32 +42,16 @@ pub(crate) fn needs_after(view: &View) -> Needs {
             .into_iter()
             .map(|(path, _)| with_content(path))
             .collect();
-        Some((
-            host.clone(),
-            ProbeRequest {
-                files,
-                ..ProbeRequest::default()
-            },
-        ))
+        Some((host.clone(), ProbeRequest { files, ..ProbeRequest::default() }))
     });
-    Needs {
-        hosts: hosts.collect(),
-        ..Needs::default()
-    }
+    Needs { hosts: hosts.collect(), ..Needs::default() }
 }
 
 fn command_file(facts: &HostFacts) -> Option<SettingsFile> {
     let files = launch_files(facts).into_iter().map(|(path, format)| {
-        Some(SettingsFile::new(
-            &path,
-            format,
-            facts.files.get(&path)?.content.as_deref()?,
-        ))
+        Some(SettingsFile::new(&path, format, facts.files.get(&path)?.content.as_deref()?))
     });
-    files
-        .collect::<Option<Vec<_>>>()?
-        .into_iter()
-        .rfind(SettingsFile::has_command)
+    files.collect::<Option<Vec<_>>>()?.into_iter().rfind(SettingsFile::has_command)
 }
 
 pub(super) fn work(context: &VerbContext<'_>, flag: &str, value: Option<&str>) -> PlanResult<Work> {
@@ -86,10 +63,7 @@ pub(super) fn work(context: &VerbContext<'_>, flag: &str, value: Option<&str>) -
         );
     };
     let new = old.change_flag_of(API_SERVER, flag, value).or_else(|why| {
-        refuse(
-            format!("`{host}`: {why}"),
-            "change the file with `line` or `template`",
-        )
+        refuse(format!("`{host}`: {why}"), "change the file with `line` or `template`")
     })?;
     let (mut facts, mut work) = (context.facts.clone(), Work::default());
     if new.format == Format::Manifest && new != old {
@@ -105,10 +79,7 @@ pub(super) fn work(context: &VerbContext<'_>, flag: &str, value: Option<&str>) -
     }
     let path = command_file(&facts).map_or(old.path, |moved| moved.path);
     let mut edit = host_files::edit_file(&facts, &path, new.text.clone());
-    if let Change::Changes {
-        diff: Some(diff), ..
-    } = &mut edit.change
-    {
+    if let Change::Changes { diff: Some(diff), .. } = &mut edit.change {
         *diff = shown_files::patch_diff(&path, &old.text, &new.text, Some(flag));
     }
     work.actions.extend(with_reload(&path, edit));

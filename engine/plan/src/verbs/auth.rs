@@ -22,10 +22,7 @@ pub(crate) fn login(call: &VerbCall<'_>) -> Option<(String, SecretText)> {
 
 /// The name, and whether the line deletes it.
 fn subject(call: &VerbCall<'_>) -> PlanResult<(String, bool)> {
-    let (name, is_absent) = (
-        call.required_text("name")?,
-        call.arguments.contains_key("state"),
-    );
+    let (name, is_absent) = (call.required_text("name")?, call.arguments.contains_key("state"));
     if name.is_empty() || name.contains(char::is_control) {
         return refuse(
             format!("{} can't be the name of a user or a role", quoted(&name)),
@@ -48,9 +45,7 @@ pub(super) fn role(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let (mut wanted, mut seen) = (vec![AuthChange::AddRole { role: role.clone() }], Vec::new());
     for permission in Permission::ALL.map(Some).into_iter().chain([None]) {
-        let Some(prefix) = context
-            .call
-            .prefix(permission.map_or("revoke", Permission::as_str))?
+        let Some(prefix) = context.call.prefix(permission.map_or("revoke", Permission::as_str))?
         else {
             continue;
         };
@@ -67,11 +62,7 @@ pub(super) fn role(context: &VerbContext<'_>) -> PlanResult<Work> {
         } else {
             KeyRange::single(prefix.clone())
         };
-        wanted.push(AuthChange::SetPermission {
-            role: role.clone(),
-            keys,
-            permission,
-        });
+        wanted.push(AuthChange::SetPermission { role: role.clone(), keys, permission });
         seen.push(prefix);
     }
     plan(context, wanted)
@@ -97,22 +88,13 @@ pub(super) fn user(context: &VerbContext<'_>) -> PlanResult<Work> {
         }),
         _ => call.known_text("password").map(|_| None)?,
     };
-    let mut wanted = vec![AuthChange::AddUser {
-        user: user.clone(),
-        password: password.clone(),
-    }];
-    wanted.extend(password.map(|password| AuthChange::SetPassword {
-        user: user.clone(),
-        password,
-    }));
-    wanted.extend(call.known_text("role")?.map(|role| AuthChange::GrantRole {
-        user: user.clone(),
-        role,
-    }));
+    let mut wanted = vec![AuthChange::AddUser { user: user.clone(), password: password.clone() }];
+    wanted
+        .extend(password.map(|password| AuthChange::SetPassword { user: user.clone(), password }));
     wanted.extend(
-        call.known_text("revoke")?
-            .map(|role| AuthChange::RevokeRole { user, role }),
+        call.known_text("role")?.map(|role| AuthChange::GrantRole { user: user.clone(), role }),
     );
+    wanted.extend(call.known_text("revoke")?.map(|role| AuthChange::RevokeRole { user, role }));
     plan(context, wanted)
 }
 
@@ -152,10 +134,8 @@ fn plan(context: &VerbContext<'_>, wanted: Vec<AuthChange>) -> PlanResult<Work> 
     let mut logins = vec![ROOT];
     logins.extend(all.login.as_ref().map(|(user, _)| user.as_str()));
     logins.extend(context.view.client_name.as_deref());
-    let mut auth = AuthFacts {
-        state: all.state.excerpt(&wanted, &logins),
-        login: all.login.clone(),
-    };
+    let mut auth =
+        AuthFacts { state: all.state.excerpt(&wanted, &logins), login: all.login.clone() };
     let action = |auth| Action::ChangeCluster {
         change: ClusterChange::Auth { auth },
         cluster_id: cluster::cluster_id(context),
@@ -170,10 +150,7 @@ fn plan(context: &VerbContext<'_>, wanted: Vec<AuthChange>) -> PlanResult<Work> 
             if has_access(context, &before) && !has_access(context, &auth) {
                 return locked_out(&auth, &change);
             }
-            (
-                changes(describe(&before.state, &change)),
-                before.state.undo(&change),
-            )
+            (changes(describe(&before.state, &change)), before.state.undo(&change))
         } else if matches!(change, AuthChange::SetPassword { .. }) {
             // Setting the same password again would end the user's sessions.
             continue;
@@ -202,11 +179,7 @@ fn describe(before: &AuthState, change: &AuthChange) -> String {
         AuthChange::DeleteUser { .. } | AuthChange::DeleteRole { .. } => "present -> absent",
         AuthChange::GrantRole { .. } => "not granted -> granted",
         AuthChange::RevokeRole { .. } => "granted -> not granted",
-        AuthChange::SetPermission {
-            role,
-            keys,
-            permission,
-        } => {
+        AuthChange::SetPermission { role, keys, permission } => {
             return [before.permission(role, keys), *permission]
                 .map(|one| one.map_or("none", Permission::as_str))
                 .join(" -> ");
@@ -248,17 +221,8 @@ fn has_access(context: &VerbContext<'_>, AuthFacts { state, login }: &AuthFacts)
     let by_password = login.as_ref().is_some_and(|(user, password)| {
         state.is_root(user) && (password.is_none() || state.users[user].password == *password)
     });
-    let by_certificate = context
-        .view
-        .client_name
-        .as_ref()
-        .is_some_and(|name| state.is_root(name))
-        && !context
-            .call
-            .run
-            .members
-            .iter()
-            .any(|spec| ignores_certificates(context, spec));
+    let by_certificate = context.view.client_name.as_ref().is_some_and(|name| state.is_root(name))
+        && !context.call.run.members.iter().any(|spec| ignores_certificates(context, spec));
     !state.is_enabled || by_password || by_certificate
 }
 

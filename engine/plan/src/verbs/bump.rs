@@ -22,10 +22,7 @@ impl Revisions {
     /// Without a snapshot, the run saves one of this host.
     pub(super) fn new(view: &View, host: &HostName, snapshot: Option<&SnapshotFacts>) -> Self {
         let own = || Some(view.recovery_data(host)?.database.revision);
-        let receipts = view
-            .restore_receipts()
-            .into_iter()
-            .map(|receipt| receipt.revision);
+        let receipts = view.restore_receipts().into_iter().map(|receipt| receipt.revision);
         let copies = view
             .held_copies()
             .chain(found::in_state(view, CopyState::is_recoverable))
@@ -36,11 +33,7 @@ impl Revisions {
         Self {
             source: snapshot.map(|found| found.revision).or_else(own),
             restored_at: receipts.max().unwrap_or(0),
-            highest: copies
-                .map(|copy| copy.highest_revision())
-                .chain(lost)
-                .max()
-                .unwrap_or(0),
+            highest: copies.map(|copy| copy.highest_revision()).chain(lost).max().unwrap_or(0),
         }
     }
 
@@ -80,11 +73,7 @@ mod tests {
             (1005, 7030, 1000, 8005),
             (0, 50, 1, 51),
         ] {
-            let revisions = Revisions {
-                source: Some(10),
-                restored_at,
-                highest,
-            };
+            let revisions = Revisions { source: Some(10), restored_at, highest };
             assert_eq!(10 + revisions.bump(step), expected, "{highest}");
         }
     }

@@ -70,13 +70,8 @@ pub(super) fn members_to_call(context: &VerbContext<'_>, excluded: &[HostName]) 
             .is_some_and(|s| !s.is_learner && !context.view.cluster.has_wrong_list(s))
     };
     // Members that answer now come first. Which ones will answer then is unknown.
-    let (serving, silent): (Vec<_>, Vec<_>) = context
-        .call
-        .run
-        .members
-        .iter()
-        .filter(others)
-        .partition(|m| serves(m));
+    let (serving, silent): (Vec<_>, Vec<_>) =
+        context.call.run.members.iter().filter(others).partition(|m| serves(m));
     let endpoints = serving.into_iter().chain(silent);
     endpoints.map(|m| m.host.clone()).collect()
 }
@@ -86,9 +81,7 @@ pub(super) fn status<'a>(context: &VerbContext<'a>, host: &HostName) -> Option<&
 }
 
 fn unknown(why: &str) -> Change {
-    Change::Unknown {
-        why: why.to_owned(),
-    }
+    Change::Unknown { why: why.to_owned() }
 }
 
 fn has_member_list(context: &VerbContext<'_>) -> bool {
@@ -96,11 +89,7 @@ fn has_member_list(context: &VerbContext<'_>) -> bool {
 }
 
 fn kind(member: &Member) -> &'static str {
-    if member.is_learner {
-        "learner"
-    } else {
-        "voter"
-    }
+    if member.is_learner { "learner" } else { "voter" }
 }
 
 pub(super) fn add(context: &VerbContext<'_>) -> PlanResult<Work> {
@@ -133,28 +122,17 @@ pub(super) fn add(context: &VerbContext<'_>) -> PlanResult<Work> {
         Change::None { .. } => Vec::new(),
         _ => vec![removal(context, spec)],
     };
-    let add = ClusterChange::AddMember {
-        name: spec.name.clone(),
-        peer_urls,
-        learner,
-    };
+    let add = ClusterChange::AddMember { name: spec.name.clone(), peer_urls, learner };
     let summary = format!("add {} to the cluster as a {wanted}", spec.name);
     let draft = draft(context, add, &own, planned, summary);
-    Ok(Work {
-        notes,
-        ..vec![ActionDraft { undo, ..draft }].into()
-    })
+    Ok(Work { notes, ..vec![ActionDraft { undo, ..draft }].into() })
 }
 
 /// Each new member is a learner at first, and a permanent learner never frees its place.
 fn check_room_for_learner(context: &VerbContext<'_>, new: &MemberSpec) -> PlanResult<()> {
     let view = context.view;
-    let learners: Vec<_> = view
-        .specs
-        .keys()
-        .filter(|host| view.is_permanent_learner(host))
-        .cloned()
-        .collect();
+    let learners: Vec<_> =
+        view.specs.keys().filter(|host| view.is_permanent_learner(host)).cloned().collect();
     // A new member that allows fewer learners than the cluster has doesn't start.
     let limit_of = |spec: &MemberSpec| {
         let facts = view.facts(&spec.host)?;
@@ -165,24 +143,15 @@ fn check_room_for_learner(context: &VerbContext<'_>, new: &MemberSpec) -> PlanRe
                 .find(|(name, _)| name.ends_with("_MAX_LEARNERS"))
                 .map(|(_, limit)| limit.as_str())
         };
-        let limit = settings
-            .get("max-learners")
-            .or(settings.get("experimental-max-learners"));
-        let limit = if spec.host == new.host {
-            of_inventory().or(limit)
-        } else {
-            limit
-        };
+        let limit = settings.get("max-learners").or(settings.get("experimental-max-learners"));
+        let limit = if spec.host == new.host { of_inventory().or(limit) } else { limit };
         Some(limit.and_then(|limit| limit.parse().ok()).unwrap_or(1))
     };
     let involved = view
         .specs
         .values()
         .filter(|spec| spec.host == new.host || status(context, &spec.host).is_some());
-    match involved
-        .filter_map(|spec| Some((limit_of(spec)?, &spec.host)))
-        .min()
-    {
+    match involved.filter_map(|spec| Some((limit_of(spec)?, &spec.host))).min() {
         Some((limit, host)) if learners.len() >= limit => refuse(
             format!(
                 "`{}` has to join as a learner, but `{host}` allows only {limit}, and there is already {}",
@@ -216,9 +185,7 @@ fn check_peer_schemes(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResul
         "`{}` would join over https, but the peers of `{}` still reach it over http: move the current members to https first",
         spec.name, other.name
     );
-    let update = Offer::Job(Job::MemberUpdate {
-        members: Vec::new(),
-    });
+    let update = Offer::Job(Job::MemberUpdate { members: Vec::new() });
     Err(SpannedError::from(PlanErrorKind::Expression { why }).offering(update))
 }
 
@@ -269,10 +236,7 @@ pub(super) fn promote(context: &VerbContext<'_>) -> PlanResult<Work> {
         peer_urls: spec.peer_urls(),
         lag,
     };
-    let summary = format!(
-        "promote {} once it is at most {lag} entries behind",
-        spec.name
-    );
+    let summary = format!("promote {} once it is at most {lag} entries behind", spec.name);
     let own = [spec.host.clone()];
     // A promotion can only be undone by removing the member. That must happen before its process
     // stops: if one of two voters is stopped, no member can be removed.
@@ -301,13 +265,9 @@ pub(super) fn remove(context: &VerbContext<'_>) -> PlanResult<Work> {
             actions.extend(remove_hostless(context, host, &leaving)?);
             continue;
         }
-        let spec = context
-            .view
-            .specs
-            .get(host)
-            .ok_or_else(|| PlanErrorKind::Expression {
-                why: format!("`{host}` has no etcd member here"),
-            })?;
+        let spec = context.view.specs.get(host).ok_or_else(|| PlanErrorKind::Expression {
+            why: format!("`{host}` has no etcd member here"),
+        })?;
         let found = listed_member(host, context.view);
         let id = found.and_then(known_id);
         let planned = match found {
@@ -317,9 +277,7 @@ pub(super) fn remove(context: &VerbContext<'_>) -> PlanResult<Work> {
             }
             // It was already removed, or the wrong host was named.
             None if has_member_list(context) => {
-                notes.push(format!(
-                    "`{host}` isn't a member of the cluster: nothing to remove"
-                ));
+                notes.push(format!("`{host}` isn't a member of the cluster: nothing to remove"));
                 unchanged("not listed")
             }
             None => unknown(NO_MEMBER_LIST),
@@ -332,11 +290,7 @@ pub(super) fn remove(context: &VerbContext<'_>) -> PlanResult<Work> {
         let summary = format!("remove {} from the cluster", spec.name);
         actions.push(draft(context, remove, &leaving, planned, summary));
     }
-    Ok(Work {
-        actions,
-        notes,
-        ..Work::default()
-    })
+    Ok(Work { actions, notes, ..Work::default() })
 }
 
 /// The last check would refuse a member that is in contact, too, but maybe only after other steps.
@@ -383,10 +337,7 @@ pub(super) fn update(context: &VerbContext<'_>) -> PlanResult<Work> {
             return Ok(Work::default());
         }
         return refuse(
-            format!(
-                "an earlier step adds `{}`, so its id isn't known yet",
-                spec.name
-            ),
+            format!("an earlier step adds `{}`, so its id isn't known yet", spec.name),
             "update it in a run of its own afterwards",
         );
     };
@@ -405,10 +356,7 @@ pub(super) fn update(context: &VerbContext<'_>) -> PlanResult<Work> {
                 spec.name
             ),
             "it has to join again, with the new URL",
-            Offer::Job(Job::Replace {
-                member: spec.host.clone(),
-                also: Vec::new(),
-            }),
+            Offer::Job(Job::Replace { member: spec.host.clone(), also: Vec::new() }),
         );
     } else {
         let back = action(context, to(member.peer_urls.clone()), &[]);
@@ -418,10 +366,7 @@ pub(super) fn update(context: &VerbContext<'_>) -> PlanResult<Work> {
     let summary = format!("list {} as {}", spec.name, wanted.join(","));
     let draft = draft(context, to(wanted), &[], planned, summary);
     let notes = super::member::moves::check(context, spec)?;
-    Ok(Work {
-        notes,
-        ..vec![ActionDraft { undo, ..draft }].into()
-    })
+    Ok(Work { notes, ..vec![ActionDraft { undo, ..draft }].into() })
 }
 
 pub(super) fn move_leader(context: &VerbContext<'_>) -> PlanResult<Work> {
@@ -503,12 +448,7 @@ pub(super) fn compact(context: &VerbContext<'_>) -> PlanResult<Work> {
             .map(|(host, status)| room_for_history(host, status, context.view))
             .min(),
     };
-    let revision = context
-        .view
-        .cluster
-        .serving()
-        .map(|(_, s)| s.revision)
-        .max();
+    let revision = context.view.cluster.serving().map(|(_, s)| s.revision).max();
     let planned = match revision {
         None => unknown("no member reports its revision"),
         Some(revision) => match revision.checked_sub_unsigned(keep).filter(|to| *to > 1) {
@@ -536,10 +476,7 @@ pub(super) fn compact(context: &VerbContext<'_>) -> PlanResult<Work> {
 }
 
 pub(super) fn defragment_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
-    Ok(ProbeRequest {
-        disks: vec![call.member()?.data_dir.clone()],
-        ..ProbeRequest::default()
-    })
+    Ok(ProbeRequest { disks: vec![call.member()?.data_dir.clone()], ..ProbeRequest::default() })
 }
 
 pub(super) fn defragment(context: &VerbContext<'_>) -> PlanResult<Work> {
@@ -574,11 +511,7 @@ pub(super) fn defragment(context: &VerbContext<'_>) -> PlanResult<Work> {
     };
     let mut summary = match above {
         0 => format!("defragment {}", spec.name),
-        _ => format!(
-            "defragment {} if {} or more is free",
-            spec.name,
-            units::bytes(above)
-        ),
+        _ => format!("defragment {} if {} or more is free", spec.name, units::bytes(above)),
     };
     if !matches!(planned, Change::None { .. }) && moves_leadership(context, &spec.host) {
         summary.push_str("; it is the leader, so leadership moves away first");
@@ -591,16 +524,10 @@ pub(super) fn defragment(context: &VerbContext<'_>) -> PlanResult<Work> {
             notes.push("the free space on the pods' volumes is unknown; to defragment, each needs room for a second copy of its data".to_owned());
             Vec::new()
         }
-        _ => vec![Guard::RoomToDefragment {
-            members: vec![member.clone()],
-        }],
+        _ => vec![Guard::RoomToDefragment { members: vec![member.clone()] }],
     };
     let change = ClusterChange::Defragment { member, above };
-    Ok(Work {
-        requires,
-        notes,
-        ..vec![draft(context, change, &[], planned, summary)].into()
-    })
+    Ok(Work { requires, notes, ..vec![draft(context, change, &[], planned, summary)].into() })
 }
 
 pub(super) fn disarm(context: &VerbContext<'_>) -> PlanResult<Work> {
@@ -628,24 +555,12 @@ pub(super) fn disarm(context: &VerbContext<'_>) -> PlanResult<Work> {
 }
 
 fn disarm_corrupt(context: &VerbContext<'_>) -> Work {
-    if !context
-        .view
-        .cluster
-        .serving()
-        .any(|(_, s)| s.has_alarm("CORRUPT"))
-    {
+    if !context.view.cluster.serving().any(|(_, s)| s.has_alarm("CORRUPT")) {
         return Work::default();
     }
     let summary = "clear the CORRUPT alarm, if the members have the same hash".to_owned();
     let planned = changes("CORRUPT -> no alarm");
-    vec![draft(
-        context,
-        ClusterChange::DisarmCorrupt,
-        &[],
-        planned,
-        summary,
-    )]
-    .into()
+    vec![draft(context, ClusterChange::DisarmCorrupt, &[], planned, summary)].into()
 }
 
 /// The value of `--initial-cluster` for a joining member. It must match the member list at that

@@ -38,9 +38,7 @@ pub(crate) fn needs_after(view: &View) -> Needs {
             let dir = member::archive_bin_dir(spec);
             let request = needs.hosts.entry(spec.host.clone()).or_default();
             request.merge(&ProbeRequest {
-                files: TOOLS
-                    .map(|name| digest_only(format!("{dir}/{name}")))
-                    .to_vec(),
+                files: TOOLS.map(|name| digest_only(format!("{dir}/{name}"))).to_vec(),
                 dirs: vec![dir.clone()],
                 disks: vec![dir],
                 room: true,
@@ -84,11 +82,7 @@ pub(super) fn work(
 
     let mut work = Work::default();
     let access = host_files::root_access(0o755);
-    work.actions.extend(host_files::create_missing_directory(
-        context.facts,
-        &dir,
-        access,
-    ));
+    work.actions.extend(host_files::create_missing_directory(context.facts, &dir, access));
     let mut bytes = 0;
     for name in TOOLS.into_iter().filter(|name| !is_there(name)) {
         let Some(found) = binary(chosen.facts, name) else {
@@ -101,8 +95,7 @@ pub(super) fn work(
         work.actions.push(copy(name, found, chosen, &donors, dest));
     }
     let etcd = format!("{dir}/etcd");
-    work.requires
-        .extend(file::space_guard(context, &etcd, bytes));
+    work.requires.extend(file::space_guard(context, &etcd, bytes));
     Some(work)
 }
 
@@ -119,11 +112,7 @@ fn copy(
     });
     let from = std::iter::once(chosen).chain(others);
     let from = from.map(|donor| donor.host.clone()).collect();
-    let what = if name == "etcd" {
-        format!("etcd {}", chosen.version)
-    } else {
-        name.to_owned()
-    };
+    let what = if name == "etcd" { format!("etcd {}", chosen.version) } else { name.to_owned() };
     ActionDraft {
         summary: format!(
             "copy {what} from {}:{} to {}",
@@ -170,15 +159,8 @@ struct Binary {
 
 fn binary(facts: &HostFacts, name: &str) -> Option<Binary> {
     let path = real_path(facts, name)?;
-    let file = facts
-        .files
-        .get(&path)
-        .filter(|file| file.kind == FileKind::File)?;
-    Some(Binary {
-        sha256: file.sha256.clone()?,
-        size: file.size,
-        path,
-    })
+    let file = facts.files.get(&path).filter(|file| file.kind == FileKind::File)?;
+    Some(Binary { sha256: file.sha256.clone()?, size: file.size, path })
 }
 
 /// The file behind a tool's scripts and links, as far as they were read. None for a script whose
@@ -188,10 +170,7 @@ fn real_path(facts: &HostFacts, name: &str) -> Option<String> {
     let mut path = facts.binaries.resolve(binary).to_owned();
     for _ in 0..MOST_LINKS {
         match facts.files.get(&path) {
-            Some(FileFacts {
-                target: Some(target),
-                ..
-            }) => path = link_destination(&path, target),
+            Some(FileFacts { target: Some(target), .. }) => path = link_destination(&path, target),
             Some(_) | None => return Some(path),
         }
     }

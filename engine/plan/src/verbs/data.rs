@@ -37,10 +37,7 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 
 /// A restore also loses the v2 store, so the plan has to know of it.
 pub(super) fn restore_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
-    Ok(ProbeRequest {
-        v2_store: Some(V2Query::of(call.member()?)),
-        ..needs(call)?
-    })
+    Ok(ProbeRequest { v2_store: Some(V2Query::of(call.member()?)), ..needs(call)? })
 }
 
 fn check_dirs(spec: &MemberSpec) -> PlanResult<()> {
@@ -84,10 +81,7 @@ pub(super) fn trial(context: &VerbContext<'_>) -> PlanResult<Work> {
     let skip_hash_check =
         source_snapshot(context, &snapshot).is_some_and(|(_, found)| !found.has_hash);
     Ok(vec![ActionDraft {
-        summary: format!(
-            "restore {snapshot} into a scratch directory with {}",
-            tool.path
-        ),
+        summary: format!("restore {snapshot} into a scratch directory with {}", tool.path),
         action: Action::TrialRestore {
             tool: tool.path.clone(),
             snapshot,
@@ -108,9 +102,7 @@ pub(super) fn measure(context: &VerbContext<'_>) -> PlanResult<Work> {
     paths::check_absolute(dir)?;
     Ok(vec![ActionDraft {
         summary: format!("time small writes on the file system of {dir}"),
-        action: Action::MeasureDisk {
-            data_dir: dir.to_owned(),
-        },
+        action: Action::MeasureDisk { data_dir: dir.to_owned() },
         change: Change::Reads,
         undo: Vec::new(),
     }]
@@ -130,9 +122,8 @@ pub(super) fn archive(context: &VerbContext<'_>) -> PlanResult<Work> {
 pub(super) fn check_movable(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
     for dir in spec.data_dirs() {
         let found = context.facts.data_dirs.get(&dir).into_iter();
-        let mut mounts = found
-            .flat_map(|found| &found.mounts_below)
-            .map(|below| Path::new(&dir).join(below));
+        let mut mounts =
+            found.flat_map(|found| &found.mounts_below).map(|below| Path::new(&dir).join(below));
         // In a shared directory, only etcd's own files move.
         let would_move = |mount: &PathBuf| {
             !context.facts.has_shared_data_dir(spec)
@@ -159,9 +150,7 @@ pub(super) fn check_movable(context: &VerbContext<'_>, spec: &MemberSpec) -> Pla
 fn archive_dir(context: &VerbContext<'_>, dir: &str) -> ActionDraft {
     let backup_dir = format!("{dir}.{}", context.call.run.id);
     let change = match context.facts.data_dirs.get(dir) {
-        None => Change::Unknown {
-            why: "the data directory wasn't checked".to_owned(),
-        },
+        None => Change::Unknown { why: "the data directory wasn't checked".to_owned() },
         Some(d) if d.is_unreadable && d.mount_point => {
             changes(format!("any data -> {}", aside_within(dir, &backup_dir)))
         }
@@ -184,10 +173,7 @@ fn archive_dir(context: &VerbContext<'_>, dir: &str) -> ActionDraft {
     };
     ActionDraft {
         summary: format!("move {dir} away"),
-        action: Action::ArchiveDataDir {
-            data_dir: dir.to_owned(),
-            aside: backup_dir,
-        },
+        action: Action::ArchiveDataDir { data_dir: dir.to_owned(), aside: backup_dir },
         change,
         undo,
     }
@@ -195,10 +181,8 @@ fn archive_dir(context: &VerbContext<'_>, dir: &str) -> ActionDraft {
 
 /// Undoes the creation of a member's data.
 pub(super) fn move_new_data(context: &VerbContext<'_>, spec: &MemberSpec) -> Vec<Action> {
-    let move_away = |dir: String| Action::ArchiveDataDir {
-        aside: failed_dir(context, &dir),
-        data_dir: dir,
-    };
+    let move_away =
+        |dir: String| Action::ArchiveDataDir { aside: failed_dir(context, &dir), data_dir: dir };
     spec.data_dirs().into_iter().map(move_away).collect()
 }
 
@@ -291,10 +275,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
 /// A stopped clone only has the data of the cluster that the snapshot was taken of.
 fn must_be_own(context: &VerbContext<'_>, path: &str) -> bool {
     let (run, view) = (context.call.run, context.observed);
-    let source = view
-        .snapshots
-        .get(path)
-        .and_then(|found| found.source.as_ref());
+    let source = view.snapshots.get(path).and_then(|found| found.source.as_ref());
     let is_clone = |host| {
         let wal = view.stored_data(host).and_then(|data| data.log.as_ref());
         wal.zip(source)
@@ -313,17 +294,10 @@ fn must_be_own(context: &VerbContext<'_>, path: &str) -> bool {
 
 /// Refuses a host whose installation is incomplete, unless an earlier step has written a unit.
 fn check_set_up(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
-    let has_unit = context
-        .facts
-        .files
-        .get(&spec.unit_file())
-        .is_some_and(|file| file.ours);
+    let has_unit = context.facts.files.get(&spec.unit_file()).is_some_and(|file| file.ours);
     match context.installation(spec).trace().filter(|_| !has_unit) {
         Some(trace) => refuse(
-            format!(
-                "`{}` has {trace}, but no unit or static pod that starts etcd",
-                spec.host
-            ),
+            format!("`{}` has {trace}, but no unit or static pod that starts etcd", spec.host),
             setup_task(context.observed, &spec.host).unwrap_or_default(),
         ),
         None => Ok(()),
@@ -347,16 +321,11 @@ fn initial_cluster(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<S
     };
     if !hosts.contains(&spec.host) {
         return refuse(
-            format!(
-                "`{}` wouldn't be a member of the cluster that it restores",
-                spec.host
-            ),
+            format!("`{}` wouldn't be a member of the cluster that it restores", spec.host),
             "name all hosts of the step after `among`",
         );
     }
-    Ok(member::initial_cluster(
-        call.run.members.iter().filter(|m| hosts.contains(&m.host)),
-    ))
+    Ok(member::initial_cluster(call.run.members.iter().filter(|m| hosts.contains(&m.host))))
 }
 
 fn restore_change(facts: &HostFacts, spec: &MemberSpec, revision: i64, cluster_id: u64) -> Change {
@@ -369,9 +338,7 @@ fn restore_change(facts: &HostFacts, spec: &MemberSpec, revision: i64, cluster_i
         };
     }
     match found(&spec.data_dir) {
-        None => Change::Unknown {
-            why: "the data directory wasn't checked".to_owned(),
-        },
+        None => Change::Unknown { why: "the data directory wasn't checked".to_owned() },
         Some(_) if revision == 0 => changes(format!(
             "absent -> the snapshot's keys, cluster {cluster_id:x}, owner {}",
             member::owner(spec, Some(facts))

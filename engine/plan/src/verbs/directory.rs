@@ -14,18 +14,10 @@ use crate::{host_files, paths};
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let dirs: Vec<_> = call.text("path")?.into_iter().collect();
     if !call.arguments.contains_key("state") {
-        return Ok(ProbeRequest {
-            dirs,
-            ..ProbeRequest::default()
-        });
+        return Ok(ProbeRequest { dirs, ..ProbeRequest::default() });
     }
     dirs.iter().try_for_each(|path| check_tree_path(path))?;
-    Ok(ProbeRequest {
-        trees: dirs.clone(),
-        room: true,
-        dirs,
-        ..access::path_needs(call)?
-    })
+    Ok(ProbeRequest { trees: dirs.clone(), room: true, dirs, ..access::path_needs(call)? })
 }
 
 /// The modes and owners of the files that a running etcd reads, which may be within a tree.
@@ -34,18 +26,12 @@ pub(crate) fn needs_after(view: &View) -> Needs {
     for (host, facts) in &view.hosts {
         let processes = facts.iter().flat_map(|facts| &facts.etcd_processes);
         let files = processes.flat_map(|etcd| etcd.settings.files());
-        let unread_files: Vec<_> = files
-            .filter(|path| path.starts_with('/'))
-            .map(str::to_owned)
-            .collect();
+        let unread_files: Vec<_> =
+            files.filter(|path| path.starts_with('/')).map(str::to_owned).collect();
         if !unread_files.is_empty() {
-            needs.hosts.insert(
-                host.clone(),
-                ProbeRequest {
-                    unread_files,
-                    ..ProbeRequest::default()
-                },
-            );
+            needs
+                .hosts
+                .insert(host.clone(), ProbeRequest { unread_files, ..ProbeRequest::default() });
         }
     }
     needs
@@ -54,10 +40,7 @@ pub(crate) fn needs_after(view: &View) -> Needs {
 fn check_tree_path(path: &str) -> PlanResult<()> {
     paths::check_absolute(path)?;
     if system_dirs::ESSENTIAL.contains(&path) {
-        return refuse(
-            format!("{} belongs to the system", quoted(path)),
-            "name a directory in it",
-        );
+        return refuse(format!("{} belongs to the system", quoted(path)), "name a directory in it");
     }
     Ok(())
 }
@@ -88,14 +71,9 @@ fn remove(context: &VerbContext<'_>, path: &str, place: &str, exists: bool) -> P
     let data_dir = context.facts.data_dirs.get(path);
     let is_moved_away = data_dir.is_some_and(|dir| !dir.exists);
     let exists = exists && !is_moved_away;
-    let tree = if is_moved_away {
-        None
-    } else {
-        context.facts.trees.get(path)
-    };
-    let is_in_use = file::data_dirs(context)
-        .iter()
-        .any(|dir| is_within(dir, path) || is_within(path, dir));
+    let tree = if is_moved_away { None } else { context.facts.trees.get(path) };
+    let is_in_use =
+        file::data_dirs(context).iter().any(|dir| is_within(dir, path) || is_within(path, dir));
     let has_data = tree.map_or(exists && is_in_use, |tree| tree.has_etcd_data);
     if has_data || gets_etcd_data(context, path) {
         return refuse(
@@ -147,32 +125,19 @@ fn gets_etcd_data(context: &VerbContext<'_>, top: &str) -> bool {
 
 fn set_access(context: &VerbContext<'_>, path: &str) -> PlanResult<Work> {
     let wanted = access::wanted(context)?;
-    let own = wanted
-        .for_directories()
-        .applied_to(&host_files::root_access(0o755));
-    let mut actions: Vec<_> = host_files::create_missing_directory(context.facts, path, own)
-        .into_iter()
-        .collect();
-    let tree = context
-        .facts
-        .trees
-        .get(path)
-        .filter(|_| is_as_observed(context, path));
+    let own = wanted.for_directories().applied_to(&host_files::root_access(0o755));
+    let mut actions: Vec<_> =
+        host_files::create_missing_directory(context.facts, path, own).into_iter().collect();
+    let tree = context.facts.trees.get(path).filter(|_| is_as_observed(context, path));
     let change = tree.map_or_else(unknown, |tree| {
-        let others = tree
-            .entries
-            .iter()
-            .filter(|alike| alike.differ_from(&wanted));
+        let others = tree.entries.iter().filter(|alike| alike.differ_from(&wanted));
         let all: u64 = tree.entries.iter().map(|alike| alike.count).sum();
         match others.map(|alike| alike.count).sum() {
             0_u64 => unchanged("as it should be"),
             count => changes(format!("{count} of {all} files and directories")),
         }
     });
-    let summary = format!(
-        "give {path} and everything in it {}",
-        access::describe(&wanted)
-    );
+    let summary = format!("give {path} and everything in it {}", access::describe(&wanted));
     actions.push(draft(path, TreeChange::SetAccess(wanted), summary, change));
     Ok(actions.into())
 }
@@ -192,20 +157,10 @@ fn is_as_observed(context: &VerbContext<'_>, top: &str) -> bool {
 }
 
 fn unknown() -> Change {
-    Change::Unknown {
-        why: "its content is only known during the run".to_owned(),
-    }
+    Change::Unknown { why: "its content is only known during the run".to_owned() }
 }
 
 fn draft(path: &str, what: TreeChange, summary: String, change: Change) -> ActionDraft {
-    let action = |change| Action::Tree {
-        path: path.to_owned(),
-        change,
-    };
-    ActionDraft {
-        action: action(what),
-        undo: vec![action(TreeChange::PutBack)],
-        summary,
-        change,
-    }
+    let action = |change| Action::Tree { path: path.to_owned(), change };
+    ActionDraft { action: action(what), undo: vec![action(TreeChange::PutBack)], summary, change }
 }

@@ -22,12 +22,7 @@ pub(super) fn file(context: &VerbContext<'_>) -> PlanResult<Work> {
     let path = call.required_text("path")?;
     paths::check_absolute(&path)?;
     let dest = call.run.files.absolute(&call.required_text("dest")?);
-    to_new_file(
-        context,
-        &format!("download {path}"),
-        DownloadSource::File(path),
-        dest,
-    )
+    to_new_file(context, &format!("download {path}"), DownloadSource::File(path), dest)
 }
 
 pub(super) fn snapshot_without(
@@ -42,22 +37,12 @@ pub(super) fn snapshot_without(
         );
     }
     if context.call.arguments.contains_key("from") {
-        return refuse(
-            "`without` needs a member that responds",
-            "remove `from disk`",
-        );
+        return refuse("`without` needs a member that responds", "remove `from disk`");
     }
     let what = format!("save a snapshot without `{prefix}`");
     Ok(Work {
-        requires: context.failing([Guard::OneCluster {
-            members: context.member_hosts(),
-        }]),
-        ..to_new_file(
-            context,
-            &what,
-            DownloadSource::SnapshotWithout(prefix),
-            dest,
-        )?
+        requires: context.failing([Guard::OneCluster { members: context.member_hosts() }]),
+        ..to_new_file(context, &what, DownloadSource::SnapshotWithout(prefix), dest)?
     })
 }
 
@@ -67,10 +52,7 @@ fn to_new_file(
     source: DownloadSource,
     dest: String,
 ) -> PlanResult<Work> {
-    if matches!(
-        SnapshotName::from(&*dest).location(),
-        Location::Bucket | Location::Pending
-    ) {
+    if matches!(SnapshotName::from(&*dest).location(), Location::Bucket | Location::Pending) {
         return refuse(
             "only a complete backup can go into a store or a bucket",
             "name a file on the control node",

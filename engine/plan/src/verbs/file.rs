@@ -27,20 +27,13 @@ const UNIT_DIRS: &[&str] = &[
 ];
 
 pub(super) fn access(call: &VerbCall<'_>, mode: u32) -> PlanResult<Access> {
-    Ok(Access {
-        mode: call.mode(mode)?,
-        owner: call.text("owner")?,
-        group: call.text("group")?,
-    })
+    Ok(Access { mode: call.mode(mode)?, owner: call.text("owner")?, group: call.text("group")? })
 }
 
 pub(super) fn template_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let mut request = file_needs(call.text("dest")?)?;
     let text = template::find(call.run.checked, &call.required_text("template")?)?;
-    let has_local_secret = call
-        .locals
-        .values()
-        .any(|value| value.secrets().next().is_some());
+    let has_local_secret = call.locals.values().any(|value| value.secrets().next().is_some());
     if has_local_secret || template::uses_secret(call.run.checked, text) {
         for file in &mut request.files {
             file.content_limit = 0;
@@ -86,12 +79,7 @@ pub(super) fn template(context: &VerbContext<'_>) -> PlanResult<Work> {
 /// which doesn't exist yet, that is its parent.
 pub(super) fn disk_path(call: &VerbCall<'_>, dir: &str) -> String {
     let belongs_to_run = dir.contains(call.run.id);
-    if belongs_to_run {
-        paths::parent(dir)
-    } else {
-        dir
-    }
-    .to_owned()
+    if belongs_to_run { paths::parent(dir) } else { dir }.to_owned()
 }
 
 /// The guard that a large file fits. It is checked before the first step, so it is left out if only an
@@ -114,10 +102,7 @@ pub(super) fn keep_copy(context: &VerbContext<'_>, path: &str) -> ActionDraft {
         summary: format!("keep a copy of {path}"),
         change: changes(format!("absent -> {copy}")),
         undo: host_files::restore_previous(&copy),
-        action: Action::CopyFile {
-            path: path.to_owned(),
-            copy,
-        },
+        action: Action::CopyFile { path: path.to_owned(), copy },
     }
 }
 
@@ -176,8 +161,7 @@ pub(super) fn write_file(
     let replaced = context.facts.files.get(dest).filter(|_| !loses_nothing);
     let mut work = replace_foreign_file(context, dest, replaced, written.content.as_deref());
     let file = host_files::write_file(context.facts, dest, content, access);
-    work.actions
-        .extend(put_in_place(context, dest, 0o755, file));
+    work.actions.extend(put_in_place(context, dest, 0o755, file));
     Ok(work)
 }
 
@@ -244,10 +228,7 @@ pub(super) fn upload_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 fn text_for_diff(call: &VerbCall<'_>) -> Option<String> {
     let is_public = call.mode(0o644).ok()? & 0o004 != 0;
     let source = call.text("source").ok()?.filter(|_| is_public)?;
-    let text = call
-        .run
-        .files
-        .public_text(&source, host_files::CONTENT_LIMIT)?;
+    let text = call.run.files.public_text(&source, host_files::CONTENT_LIMIT)?;
     shown_files::is_plain_text(&text).then_some(text)
 }
 
@@ -305,27 +286,19 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
 fn source_digest(context: &VerbContext<'_>, path: &str) -> PlanResult<Option<FileDigest>> {
     if let Some(found) = context.view.snapshots.get(path) {
         // An unreadable snapshot has no digest: `snapshot-verified` reports why.
-        return Ok((!found.sha256.is_empty()).then(|| FileDigest {
-            size: found.size,
-            sha256: found.sha256.clone(),
-        }));
+        return Ok((!found.sha256.is_empty())
+            .then(|| FileDigest { size: found.size, sha256: found.sha256.clone() }));
     }
     if context.view.created_files.contains(path) {
         return Ok(None);
     }
     // If the file exists, it may only be what the program made in an earlier run.
-    if context
-        .named_here
-        .iter()
-        .any(|named| may_lead_to(named, path))
-    {
+    if context.named_here.iter().any(|named| may_lead_to(named, path)) {
         return Ok(None);
     }
     let digest = context.call.run.files.digest(path);
-    let digest = digest.map_err(|detail| PlanErrorKind::LocalFile {
-        path: path.to_owned(),
-        detail,
-    })?;
+    let digest =
+        digest.map_err(|detail| PlanErrorKind::LocalFile { path: path.to_owned(), detail })?;
     Ok(Some(digest))
 }
 
@@ -333,11 +306,7 @@ fn source_digest(context: &VerbContext<'_>, path: &str) -> PlanResult<Option<Fil
 /// directory first.
 fn may_lead_to(word: &str, file: &str) -> bool {
     let name = Path::new(word).file_name();
-    name.is_some()
-        && Path::new(file)
-            .ancestors()
-            .take(2)
-            .any(|path| path.file_name() == name)
+    name.is_some() && Path::new(file).ancestors().take(2).any(|path| path.file_name() == name)
 }
 
 /// Sends a file to the host, and creates its directory if necessary.
@@ -356,11 +325,7 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
     };
     // No one else needs access to the run's own directory.
     let dir = paths::parent(&file.dest);
-    let dir_mode = if dir.contains(context.call.run.id) {
-        0o700
-    } else {
-        0o755
-    };
+    let dir_mode = if dir.contains(context.call.run.id) { 0o700 } else { 0o755 };
     let same = sha256.is_some() && found.is_some_and(|f| f.sha256 == sha256);
     let replaced = found.filter(|_| !same && !file.may_replace);
     let mut work = replace_foreign_file(context, &file.dest, replaced, None);
@@ -368,8 +333,7 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
     if let Some(bytes) = size
         && !same
     {
-        work.requires
-            .extend(space_guard(context, &file.dest, bytes));
+        work.requires.extend(space_guard(context, &file.dest, bytes));
     }
     let upload = ActionDraft {
         summary: format!("upload {} to {}", file.source, file.dest),
@@ -388,8 +352,7 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
             bump: None,
         },
     };
-    work.actions
-        .extend(put_in_place(context, &file.dest, dir_mode, upload));
+    work.actions.extend(put_in_place(context, &file.dest, dir_mode, upload));
     work
 }
 
@@ -401,9 +364,7 @@ pub(super) fn digest_change(
     access: &Access,
 ) -> Change {
     let Some(found) = found else {
-        return Change::Unknown {
-            why: "the file wasn't checked".to_owned(),
-        };
+        return Change::Unknown { why: "the file wasn't checked".to_owned() };
     };
     let Some(digest) = digest else {
         return match found.kind {
@@ -418,11 +379,7 @@ pub(super) fn digest_change(
         FileKind::Absent => changes(format!("absent -> {size}")),
         _ if found.sha256.as_ref() == Some(&digest.sha256) => {
             let parts = host_files::access_change(found.mode, &found.owner, &found.group, access);
-            if parts.is_empty() {
-                unchanged("the same content")
-            } else {
-                changes(parts.join(", "))
-            }
+            if parts.is_empty() { unchanged("the same content") } else { changes(parts.join(", ")) }
         }
         _ => changes(format!("{} -> {size}", units::bytes(found.size))),
     }
@@ -443,30 +400,15 @@ pub(super) fn link(context: &VerbContext<'_>) -> PlanResult<Work> {
 
 /// Those of the host's member, and of every etcd that runs there.
 pub(super) fn data_dirs(context: &VerbContext<'_>) -> Vec<String> {
-    let running = context
-        .facts
-        .etcd_processes
-        .iter()
-        .filter_map(|etcd| etcd.data_dir.clone());
-    running
-        .chain(
-            context
-                .call
-                .member
-                .iter()
-                .flat_map(|member| member.data_dirs()),
-        )
-        .collect()
+    let running = context.facts.etcd_processes.iter().filter_map(|etcd| etcd.data_dir.clone());
+    running.chain(context.call.member.iter().flat_map(|member| member.data_dirs())).collect()
 }
 
 /// The file that `line` or `file` works on, unless that would stop a member or damage its data.
 pub(super) fn editable(context: &VerbContext<'_>, path: &str) -> PlanResult<FileFacts> {
     paths::check_absolute(path)?;
     let place = format!("{} on `{}`", quoted(path), context.call.host);
-    if data_dirs(context)
-        .iter()
-        .any(|dir| Path::new(path).starts_with(dir))
-    {
+    if data_dirs(context).iter().any(|dir| Path::new(path).starts_with(dir)) {
         return refuse(
             format!("{place} is etcd's data"),
             "single files there can't be changed; `archive data-dir` moves the whole data directory of a stopped member away",
@@ -493,11 +435,8 @@ pub(super) fn editable(context: &VerbContext<'_>, path: &str) -> PlanResult<File
 pub(super) fn left_to_packages(context: &VerbContext<'_>, path: &str) -> Option<Change> {
     let before = context.observed.facts(context.call.host)?.files.get(path)?;
     let is_written = context.facts.files.get(path)?.ours;
-    (before.kind == FileKind::Absent && !is_written && context.has_new_packages()).then(|| {
-        Change::Unknown {
-            why: "a new package may bring the file".to_owned(),
-        }
-    })
+    (before.kind == FileKind::Absent && !is_written && context.has_new_packages())
+        .then(|| Change::Unknown { why: "a new package may bring the file".to_owned() })
 }
 
 pub(super) fn remove_file(context: &VerbContext<'_>, path: &str) -> PlanResult<Work> {
@@ -506,10 +445,7 @@ pub(super) fn remove_file(context: &VerbContext<'_>, path: &str) -> PlanResult<W
     let change = if found.kind == FileKind::Absent {
         left_to_packages(context, path).unwrap_or_else(|| unchanged("it doesn't exist"))
     } else {
-        let before = found
-            .target
-            .clone()
-            .unwrap_or_else(|| units::bytes(found.size));
+        let before = found.target.clone().unwrap_or_else(|| units::bytes(found.size));
         let summary = format!("{before} -> absent");
         if keeps_nothing {
             changes(summary)
@@ -519,16 +455,9 @@ pub(super) fn remove_file(context: &VerbContext<'_>, path: &str) -> PlanResult<W
     };
     let removal = ActionDraft {
         summary: format!("remove {path}"),
-        action: Action::RemoveFile {
-            path: path.to_owned(),
-            keeps_nothing,
-        },
+        action: Action::RemoveFile { path: path.to_owned(), keeps_nothing },
         change,
-        undo: if keeps_nothing {
-            Vec::new()
-        } else {
-            host_files::restore_previous(path)
-        },
+        undo: if keeps_nothing { Vec::new() } else { host_files::restore_previous(path) },
     };
     Ok(with_reload(path, removal).into())
 }
@@ -556,10 +485,8 @@ pub(super) fn remove_uploaded(
 ) -> PlanResult<Vec<ActionDraft>> {
     paths::check_absolute(path)?;
     let dir = paths::parent(path);
-    let belongs_to_run = dir
-        .rsplit('/')
-        .next()
-        .is_some_and(|last| last.contains(context.call.run.id));
+    let belongs_to_run =
+        dir.rsplit('/').next().is_some_and(|last| last.contains(context.call.run.id));
     if !belongs_to_run {
         return Err(PlanErrorKind::UnsafePath {
             path: quoted(path),
@@ -568,33 +495,20 @@ pub(super) fn remove_uploaded(
         .into());
     }
     let removed = |exists: bool| {
-        if exists {
-            changes("present -> absent")
-        } else {
-            unchanged("it doesn't exist")
-        }
+        if exists { changes("present -> absent") } else { unchanged("it doesn't exist") }
     };
-    let file_exists = context
-        .facts
-        .files
-        .get(path)
-        .is_some_and(|f| f.kind != FileKind::Absent);
+    let file_exists = context.facts.files.get(path).is_some_and(|f| f.kind != FileKind::Absent);
     let dir_exists = context.facts.dirs.get(dir).is_some_and(|d| d.exists);
     Ok(vec![
         ActionDraft {
             summary: format!("remove {path}"),
-            action: Action::RemoveUpload {
-                path: path.to_owned(),
-            },
+            action: Action::RemoveUpload { path: path.to_owned() },
             change: removed(file_exists),
             undo: Vec::new(),
         },
         ActionDraft {
             summary: format!("remove directory {dir}"),
-            action: Action::RemoveCreated {
-                path: dir.to_owned(),
-                directory: true,
-            },
+            action: Action::RemoveCreated { path: dir.to_owned(), directory: true },
             change: removed(dir_exists),
             undo: Vec::new(),
         },

@@ -73,11 +73,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         _ => None,
     };
     let mut work: Work = match &spec.install {
-        Install::Archive {
-            path,
-            sha256,
-            version,
-        } => {
+        Install::Archive { path, sha256, version } => {
             let version = wanted.as_deref().or(version.as_deref());
             let install = |context: &VerbContext<'_>| {
                 install_archive(context, spec, path, sha256.as_deref(), version)
@@ -85,9 +81,8 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             install(context).or_else(|problem| without_archive(context, install, problem))?
         }
         _ => {
-            let any_build = wanted
-                .as_ref()
-                .map(|version| etcd_packages::any_build(context.facts, version));
+            let any_build =
+                wanted.as_ref().map(|version| etcd_packages::any_build(context.facts, version));
             let version = from_inventory.clone().filter(|_| other.is_none());
             let mut actions = vec![install_packages(context, version.or(any_build).as_deref())?];
             actions.extend(open_package_home(context, spec));
@@ -103,14 +98,8 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             "the inventory says etcd {named}, but {wanted} stays: use `upgrade.etcdrb` to change versions"
         )];
     }
-    if let Some(asked) = context
-        .call
-        .text("version")?
-        .as_deref()
-        .and_then(Version::parse)
-    {
-        work.notes
-            .extend(starting_version::note_on_install(context, spec, asked));
+    if let Some(asked) = context.call.text("version")?.as_deref().and_then(Version::parse) {
+        work.notes.extend(starting_version::note_on_install(context, spec, asked));
     }
     Ok(work)
 }
@@ -147,10 +136,7 @@ fn without_archive(
     if !context.may_be_blank {
         return Err(problem);
     }
-    let mut work = install(&VerbContext {
-        may_be_blank: false,
-        ..*context
-    })?;
+    let mut work = install(&VerbContext { may_be_blank: false, ..*context })?;
     work.notes.push(format!(
         "if a shell command reinstalls `{}`, the run can't install etcd there: {}",
         context.call.host, problem.kind
@@ -176,10 +162,7 @@ fn open_package_home(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<Act
         host_files::user_access(0o700, owner),
     );
     // The package stays after a rollback, and so does its directory.
-    Some(ActionDraft {
-        undo: Vec::new(),
-        ..draft
-    })
+    Some(ActionDraft { undo: Vec::new(), ..draft })
 }
 
 /// Refuses to install another version where the member wouldn't start it: all members would restart
@@ -234,10 +217,7 @@ fn check_destination(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
             format!("set `etcd_install=archive`, `etcd_archive` and `etcd_bin_dir={own_dir}`"),
         ),
     };
-    refuse(
-        format!("{started}, but {source} puts etcd {wanted} into {dir}"),
-        fix,
-    )
+    refuse(format!("{started}, but {source} puts etcd {wanted} into {dir}"), fix)
 }
 
 /// An etcd that is already on the host must have the wanted minor version.
@@ -261,13 +241,8 @@ fn check_installed(
         return Ok(());
     }
     let host = context.call.host.to_string();
-    Err(PlanErrorKind::OtherVersion {
-        what: format!("the etcd on `{host}`"),
-        host,
-        found,
-        wanted,
-    }
-    .into())
+    Err(PlanErrorKind::OtherVersion { what: format!("the etcd on `{host}`"), host, found, wanted }
+        .into())
 }
 
 /// The version that a host must have, whatever the inventory says: the requested version, that of
@@ -276,10 +251,7 @@ fn target_version(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Op
     if let Some(asked) = context.call.text("version")? {
         return Ok(Some(asked));
     }
-    let is_blank = context
-        .observed
-        .installation(&spec.host)
-        .is_some_and(|found| found.is_blank());
+    let is_blank = context.observed.installation(&spec.host).is_some_and(|found| found.is_blank());
     if is_blank && context.call.run.checked.restores_data() {
         return restore_version::choose(context, spec).map(Some);
     }
@@ -344,10 +316,7 @@ fn install_packages(context: &VerbContext<'_>, version: Option<&str>) -> PlanRes
             None => unchecked = true,
             Some(None) => {
                 check_offered(context, package, version)?;
-                missing.push(format!(
-                    "{package} absent -> {}",
-                    wanted.unwrap_or("installed")
-                ));
+                missing.push(format!("{package} absent -> {}", wanted.unwrap_or("installed")));
             }
             Some(Some(found)) if !is_requested(found, version) => {
                 check_offered(context, package, version)?;
@@ -363,9 +332,7 @@ fn install_packages(context: &VerbContext<'_>, version: Option<&str>) -> PlanRes
         }
     }
     let change = if unchecked {
-        Change::Unknown {
-            why: "the packages weren't checked".to_owned(),
-        }
+        Change::Unknown { why: "the packages weren't checked".to_owned() }
     } else if missing.is_empty() {
         unchanged("installed")
     } else {
@@ -378,10 +345,7 @@ fn install_packages(context: &VerbContext<'_>, version: Option<&str>) -> PlanRes
     };
     Ok(ActionDraft {
         action: install(
-            packages
-                .iter()
-                .map(|p| ((*p).to_owned(), version.map(str::to_owned)))
-                .collect(),
+            packages.iter().map(|p| ((*p).to_owned(), version.map(str::to_owned))).collect(),
         ),
         summary: format!("install packages {}", packages.join(", ")),
         change,
@@ -462,10 +426,7 @@ fn install_archive(
 }
 
 pub(super) fn user_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
-    Ok(ProbeRequest {
-        users: user_name(call)?.into_iter().collect(),
-        ..ProbeRequest::default()
-    })
+    Ok(ProbeRequest { users: user_name(call)?.into_iter().collect(), ..ProbeRequest::default() })
 }
 
 /// `user etcd` is the member's user, whatever its name.
@@ -487,9 +448,7 @@ pub(super) fn user(context: &VerbContext<'_>) -> PlanResult<Work> {
     let is_valid = !name.is_empty()
         && name.len() <= 32
         && !name.starts_with('-')
-        && name
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
     if !is_valid {
         return Err(PlanErrorKind::UnsafeValue {
             what: "the user".to_owned(),
@@ -506,9 +465,7 @@ pub(super) fn user(context: &VerbContext<'_>) -> PlanResult<Work> {
     };
     paths::check_absolute(&home)?;
     let change = match context.facts.users.get(&name) {
-        None => Change::Unknown {
-            why: "the user wasn't checked".to_owned(),
-        },
+        None => Change::Unknown { why: "the user wasn't checked".to_owned() },
         Some(true) => unchanged("it exists"),
         Some(false) => changes("absent -> system user"),
     };

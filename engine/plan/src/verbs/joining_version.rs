@@ -13,16 +13,12 @@ use crate::{archives, etcd_packages, member};
 /// The oldest version of the members that serve at this point of the run.
 pub(super) fn of_cluster(context: &VerbContext<'_>) -> Option<Version> {
     // Once its oldest member has left, a cluster moves on to the version of the others.
-    [context.view, context.at_start]
-        .into_iter()
-        .find_map(oldest_serving)
+    [context.view, context.at_start].into_iter().find_map(oldest_serving)
 }
 
 pub(super) fn oldest_serving(view: &View) -> Option<Version> {
     let serving = view.cluster.serving();
-    serving
-        .filter_map(|(_, status)| Version::parse(&status.version))
-        .min()
+    serving.filter_map(|(_, status)| Version::parse(&status.version)).min()
 }
 
 /// The cluster's version, unless the host can only get another one that may join.
@@ -40,21 +36,12 @@ pub(super) fn choose(context: &VerbContext<'_>, spec: &MemberSpec, cluster: Vers
 /// The installed version, and those that the inventory's way of installing offers.
 pub(super) fn available(spec: &MemberSpec, facts: &HostFacts, files: &dyn Files) -> Vec<Version> {
     let installed = member::installed_version(spec, facts);
-    let mut all: Vec<_> = installed
-        .as_deref()
-        .and_then(Version::parse)
-        .into_iter()
-        .collect();
+    let mut all: Vec<_> = installed.as_deref().and_then(Version::parse).into_iter().collect();
     match &spec.install {
         Install::Present => {}
         Install::Package { .. } => {
             let offered = etcd_packages::offered(facts);
-            all.extend(
-                offered
-                    .into_iter()
-                    .flatten()
-                    .filter_map(|version| Version::parse(version)),
-            );
+            all.extend(offered.into_iter().flatten().filter_map(|version| Version::parse(version)));
         }
         Install::Archive { path, .. } => all.extend(archives::versions(files, path, &facts.arch)),
     }
@@ -63,17 +50,9 @@ pub(super) fn available(spec: &MemberSpec, facts: &HostFacts, files: &dyn Files)
 
 /// The same release, or else the newest of the same minor version, or else of the next one.
 fn closest(cluster: Version, available: &[Version]) -> Option<Version> {
-    let fitting = available
-        .iter()
-        .copied()
-        .filter(|version| can_join(*version, cluster));
-    fitting.max_by_key(|version| {
-        (
-            *version == cluster,
-            version.series() == cluster.series(),
-            *version,
-        )
-    })
+    let fitting = available.iter().copied().filter(|version| can_join(*version, cluster));
+    fitting
+        .max_by_key(|version| (*version == cluster, version.series() == cluster.series(), *version))
 }
 
 fn can_join(version: Version, cluster: Version) -> bool {
@@ -85,18 +64,12 @@ pub(super) fn check(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<
     let mut serving = context.view.cluster.serving();
     if let Some(target) = serving.find_map(|(_, status)| status.downgrade_to.as_ref()) {
         return refuse(
-            format!(
-                "`{}` can't join while a downgrade to {target} is enabled",
-                spec.host
-            ),
+            format!("`{}` can't join while a downgrade to {target} is enabled", spec.host),
             "finish it: `downgrade.etcdrb`; or cancel it: `etcdctl downgrade cancel`",
         );
     }
     let own = member::installed_version(spec, context.facts);
-    let Some((own, cluster)) = own
-        .as_deref()
-        .and_then(Version::parse)
-        .zip(of_cluster(context))
+    let Some((own, cluster)) = own.as_deref().and_then(Version::parse).zip(of_cluster(context))
     else {
         return Ok(None);
     };

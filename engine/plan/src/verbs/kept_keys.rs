@@ -24,16 +24,10 @@ impl KeptKeys {
             Some(_) => None,
         };
         let Some(names) = names else {
-            return refuse(
-                "the list after `keep` has no value",
-                "set it; `[]` keeps no key",
-            );
+            return refuse("the list after `keep` has no value", "set it; `[]` keeps no key");
         };
         let names = names.iter().map(|name| Ok(key_values::name(name)?.0));
-        Ok(Self {
-            prefix: prefix.0.clone(),
-            names: names.collect::<PlanResult<_>>()?,
-        })
+        Ok(Self { prefix: prefix.0.clone(), names: names.collect::<PlanResult<_>>()? })
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -54,10 +48,7 @@ impl KeptKeys {
     /// Warns about names that keep none of these keys, as after a typo.
     pub(super) fn note_unused<'k>(&self, all: impl Iterator<Item = &'k KeyName>) -> Option<String> {
         let used: BTreeSet<_> = all.flat_map(|key| self.names_that_keep(key)).collect();
-        let mut unused = self
-            .names
-            .iter()
-            .filter(|name| !used.contains(name.as_slice()));
+        let mut unused = self.names.iter().filter(|name| !used.contains(name.as_slice()));
         let first = KeyName(unused.next()?.clone());
         Some(match unused.count() {
             0 => format!("`{first}` in the `keep` list matches no key"),
@@ -91,10 +82,7 @@ impl KeptKeys {
             _ => None,
         });
         let spellings = [Some(key), key.strip_prefix(b"/"), rest, moved];
-        spellings
-            .into_iter()
-            .flatten()
-            .filter(|name| self.names.contains(*name))
+        spellings.into_iter().flatten().filter(|name| self.names.contains(*name))
     }
 }
 
@@ -109,10 +97,7 @@ mod tests {
     use super::*;
 
     fn kept(prefix: &str, name: &str) -> KeptKeys {
-        KeptKeys {
-            prefix: prefix.into(),
-            names: [name.into()].into(),
-        }
+        KeptKeys { prefix: prefix.into(), names: [name.into()].into() }
     }
 
     #[test]
@@ -150,11 +135,7 @@ mod tests {
     #[test]
     fn warns_about_keys_below_a_name() {
         let note = |key: &str| kept("/app", "orders").note([KeyName(key.into())].iter());
-        assert!(
-            note("/app/orders/1")
-                .unwrap()
-                .contains("add `/app/orders/` to the list")
-        );
+        assert!(note("/app/orders/1").unwrap().contains("add `/app/orders/` to the list"));
         assert_eq!(note("/app/stale/1"), None);
     }
 }

@@ -107,10 +107,9 @@ impl Choices {
         let is_chosen = |name: &str, word: &str| match call.text(name)?.as_deref() {
             None | Some("keep") => Ok(false),
             Some(given) if given == word => Ok(true),
-            Some(other) => refuse(
-                format!("`{name}` can't be `{other}`"),
-                format!("write `keep` or `{word}`"),
-            ),
+            Some(other) => {
+                refuse(format!("`{name}` can't be `{other}`"), format!("write `keep` or `{word}`"))
+            }
         };
         Ok(Self {
             overwrites: is_chosen("changed", "overwrite")?,
@@ -137,12 +136,7 @@ impl Choices {
 
     fn fates<'k>(&self, keys: &'k ComparedKeys) -> BTreeMap<Fate, Vec<&'k KeyName>> {
         let mut fates: BTreeMap<Fate, Vec<_>> = BTreeMap::new();
-        for key in keys
-            .saved
-            .keys()
-            .chain(keys.live.keys())
-            .collect::<BTreeSet<_>>()
-        {
+        for key in keys.saved.keys().chain(keys.live.keys()).collect::<BTreeSet<_>>() {
             let fate = self.fate(keys.saved.get(key), keys.live.get(key));
             fates.entry(fate).or_default().push(key);
         }
@@ -185,10 +179,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
         );
     }
     let fates = Choices::read(call)?.fates(keys);
-    let sha256 = query
-        .snapshot
-        .as_ref()
-        .and_then(|path| context.observed.snapshots.get(path));
+    let sha256 = query.snapshot.as_ref().and_then(|path| context.observed.snapshots.get(path));
     let restore = KeyRestore {
         source: query.snapshot.clone().unwrap_or_else(|| backup.clone()),
         sha256: sha256.map(|found| found.sha256.clone()),
@@ -236,12 +227,7 @@ pub(super) fn delete(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let keys = match context.observed.keys.get(&query) {
         Some(Ok(keys)) => ComparedKeys {
-            live: keys
-                .live
-                .clone()
-                .into_iter()
-                .filter(|(key, _)| is_deleted(key))
-                .collect(),
+            live: keys.live.clone().into_iter().filter(|(key, _)| is_deleted(key)).collect(),
             ..ComparedKeys::default()
         },
         Some(Err(problem)) => return without_keys(context, &query, problem),
@@ -255,11 +241,7 @@ pub(super) fn delete(context: &VerbContext<'_>) -> PlanResult<Work> {
     if keys.live.is_empty() {
         return Ok(Work::left_undone(nothing_to_delete(&query, &kept)));
     }
-    let fates = Choices {
-        deletes: true,
-        ..Choices::read(&context.call)?
-    }
-    .fates(&keys);
+    let fates = Choices { deletes: true, ..Choices::read(&context.call)? }.fates(&keys);
     let restore = KeyRestore {
         source: backup.clone(),
         sha256: None,
@@ -276,10 +258,7 @@ pub(super) fn delete(context: &VerbContext<'_>) -> PlanResult<Work> {
     notes.extend(undo_note(context, &restore, &keys));
     let all = context.observed.keys.get(&query).into_iter().flatten();
     let all = all.flat_map(|all| all.live.keys());
-    notes.extend(
-        kept.note(keys.live.keys())
-            .or_else(|| kept.note_unused(all)),
-    );
+    notes.extend(kept.note(keys.live.keys()).or_else(|| kept.note_unused(all)));
     if fates.contains_key(&Fate::Leased) {
         notes.push("`delete-keys ... leases delete` also deletes the keys with a lease".to_owned());
     }
@@ -288,10 +267,7 @@ pub(super) fn delete(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let which = if query.is_exact { "key" } else { "keys under" };
     let summary = format!("delete the {which} `{}`", query.prefix);
-    Ok(Work {
-        notes,
-        ..vec![draft(summary, &restore, change(&fates))].into()
-    })
+    Ok(Work { notes, ..vec![draft(summary, &restore, change(&fates))].into() })
 }
 
 fn nothing_to_delete(query: &KeyQuery, kept: &KeptKeys) -> String {
@@ -308,20 +284,10 @@ fn check_no_earlier_put(
     context: &VerbContext<'_>,
     is_written: impl Fn(&KeyName) -> bool,
 ) -> PlanResult<()> {
-    let puts = context
-        .view
-        .key_writes
-        .iter()
-        .filter(|write| write.put.is_some());
-    match puts
-        .flat_map(|put| &put.keys)
-        .find(|planned| is_written(&planned.key))
-    {
+    let puts = context.view.key_writes.iter().filter(|write| write.put.is_some());
+    match puts.flat_map(|put| &put.keys).find(|planned| is_written(&planned.key)) {
         Some(planned) => refuse(
-            format!(
-                "an earlier line puts `{}`, and a run can only write a key once",
-                planned.key
-            ),
+            format!("an earlier line puts `{}`, and a run can only write a key once", planned.key),
             "choose a prefix that doesn't include it, list it in `delete-keys ... keep LIST`, or do this in another run",
         ),
         None => Ok(()),
@@ -329,18 +295,11 @@ fn check_no_earlier_put(
 }
 
 pub(super) fn draft(summary: String, restore: &KeyRestore, change: Change) -> ActionDraft {
-    let action = |undo| Action::RestoreKeys {
-        restore: Box::new(restore.clone()),
-        undo,
-    };
+    let action = |undo| Action::RestoreKeys { restore: Box::new(restore.clone()), undo };
     ActionDraft {
         summary,
         change,
-        undo: restore
-            .can_be_undone()
-            .then(|| action(true))
-            .into_iter()
-            .collect(),
+        undo: restore.can_be_undone().then(|| action(true)).into_iter().collect(),
         action: action(false),
     }
 }
@@ -371,10 +330,7 @@ pub(super) fn without_keys(
             ),
         ),
         KeysProblem::TooMany => refuse(
-            format!(
-                "there are more than {MAX_KEYS} keys under `{}`",
-                query.prefix
-            ),
+            format!("there are more than {MAX_KEYS} keys under `{}`", query.prefix),
             format!(
                 "work in parts, with longer prefixes; {keys} shows the parts",
                 keys = KEYS.with("top PREFIX --sort keys")
@@ -422,10 +378,7 @@ pub(super) fn check_backup(context: &VerbContext<'_>, restore: &KeyRestore) -> P
                 "the run has to read the backup that it saves and encrypts, but `backup_identity` {}",
                 problem.why
             ),
-            format!(
-                "{}; or save it as a plain file with `-e to=FILE`",
-                problem.help
-            ),
+            format!("{}; or save it as a plain file with `-e to=FILE`", problem.help),
         );
     }
     if !context.view.created_files.contains(backup) {
@@ -455,9 +408,7 @@ fn undo_note(
 
 /// Its diff lists every key that differs.
 fn change(fates: &BTreeMap<Fate, Vec<&KeyName>>) -> Change {
-    let counts = fates
-        .iter()
-        .map(|(fate, keys)| format!("{} {}", keys.len(), fate.describe().1));
+    let counts = fates.iter().map(|(fate, keys)| format!("{} {}", keys.len(), fate.describe().1));
     let summary = counts.collect::<Vec<_>>().join("; ");
     if !fates.keys().any(|fate| matches!(fate, Fate::Write(_))) {
         return unchanged(summary);
@@ -472,22 +423,15 @@ fn change(fates: &BTreeMap<Fate, Vec<&KeyName>>) -> Change {
             (sign, _) => format!("{sign} {key}\n"),
         })
     });
-    Change::Changes {
-        summary,
-        diff: Some(lines.collect()),
-        unstored_diff: None,
-    }
+    Change::Changes { summary, diff: Some(lines.collect()), unstored_diff: None }
 }
 
 fn source_guards(context: &VerbContext<'_>, query: &KeyQuery) -> Vec<Guard> {
-    let owned = query.snapshot.iter().map(|path| Guard::SnapshotOwned {
-        members: context.member_hosts(),
-        path: path.clone(),
-    });
-    let hashed = query
+    let owned = query
         .snapshot
         .iter()
-        .map(|path| Guard::SnapshotHashed { path: path.clone() });
+        .map(|path| Guard::SnapshotOwned { members: context.member_hosts(), path: path.clone() });
+    let hashed = query.snapshot.iter().map(|path| Guard::SnapshotHashed { path: path.clone() });
     context.failing(owned.chain(hashed))
 }
 
@@ -505,14 +449,7 @@ fn notes(fates: &BTreeMap<Fate, Vec<&KeyName>>, is_atomic: bool) -> Vec<String> 
             fates.contains_key(&Fate::Write(KeyWrite::DeleteLeased)),
             "no undo puts a key with a lease back: its owner has to create it again",
         ),
-        (
-            !is_atomic,
-            "this takes several transactions, so clients can see a part of it",
-        ),
+        (!is_atomic, "this takes several transactions, so clients can see a part of it"),
     ];
-    notes
-        .iter()
-        .filter(|(applies, _)| *applies)
-        .map(|(_, note)| (*note).to_owned())
-        .collect()
+    notes.iter().filter(|(applies, _)| *applies).map(|(_, note)| (*note).to_owned()).collect()
 }

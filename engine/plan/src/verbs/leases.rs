@@ -43,23 +43,14 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
         return Ok(work);
     };
     let is_expire = choice.as_deref() == Some("expire");
-    let evidence = context
-        .view
-        .lease_evidence
-        .get(&source)
-        .filter(|_| is_expire);
+    let evidence = context.view.lease_evidence.get(&source).filter(|_| is_expire);
     let lengths = leases.values().map(|lease| lease.seconds);
     let removal = LeaseRemoval {
         limit_s: lengths.filter(|seconds| Some(*seconds) <= limit_s).max(),
         evidence: evidence.cloned().unwrap_or_default(),
     };
     for draft in work.actions.iter_mut().filter(|_| !removal.is_empty()) {
-        if let Action::Upload {
-            without_leases_s,
-            lease_evidence,
-            ..
-        } = &mut draft.action
-        {
+        if let Action::Upload { without_leases_s, lease_evidence, .. } = &mut draft.action {
             *without_leases_s = removal.limit_s;
             *lease_evidence = evidence.cloned().map(Box::new);
             draft.summary += ", without the leases that end";
@@ -77,16 +68,12 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
             0 => String::new(),
             count => format!(", counting {count} that a kept lease no longer holds"),
         };
-        work.notes.push(format!(
-            "removed before any member starts: {}{released}",
-            describe(&removed)
-        ));
+        work.notes
+            .push(format!("removed before any member starts: {}{released}", describe(&removed)));
     }
     if kept.leases > 0 {
-        work.notes.push(format!(
-            "kept, each with its full time again: {}{reason}",
-            describe(&kept)
-        ));
+        work.notes
+            .push(format!("kept, each with its full time again: {}{reason}", describe(&kept)));
     }
     Ok(work)
 }
@@ -97,18 +84,13 @@ fn describe(count: &LeaseCount) -> String {
     let mut prefixes = Vec::from_iter(count.keys.iter().filter(|(prefix, _)| !prefix.is_empty()));
     prefixes.sort_by_key(|(_, keys)| Reverse(**keys));
     prefixes.truncate(PREFIXES_SHOWN);
-    let sum = format!(
-        "{} with {}",
-        plural(count.leases, "lease"),
-        plural(count.key_count(), "key")
-    );
+    let sum =
+        format!("{} with {}", plural(count.leases, "lease"), plural(count.key_count(), "key"));
     if prefixes.is_empty() {
         return sum;
     }
     let others = count.key_count() - prefixes.iter().map(|(_, keys)| **keys).sum::<u64>();
-    let parts = prefixes
-        .iter()
-        .map(|(prefix, keys)| format!("{prefix:.60} {keys}"));
+    let parts = prefixes.iter().map(|(prefix, keys)| format!("{prefix:.60} {keys}"));
     let parts = parts.chain((others > 0).then(|| format!("others {others}")));
     format!("{sum} ({})", Vec::from_iter(parts).join(", "))
 }

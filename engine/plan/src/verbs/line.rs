@@ -38,10 +38,8 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let given = |name| call.arguments.get(name).map(|_| call.required_text(name));
     let (mut line, mut pattern) = (given("text").transpose()?, given("pattern").transpose()?);
     if call.arguments.contains_key("state") {
-        let patterns: Vec<_> = pattern
-            .into_iter()
-            .chain(line.take().as_deref().map(exactly))
-            .collect();
+        let patterns: Vec<_> =
+            pattern.into_iter().chain(line.take().as_deref().map(exactly)).collect();
         pattern = Some(patterns.join("|"));
     }
     let unknown = file::left_to_packages(context, &path);
@@ -60,11 +58,7 @@ pub(super) fn set(
     let found = file::editable(context, path)?;
     if let Some(target) = &found.target {
         return refuse(
-            format!(
-                "{} on `{}` is a symbolic link",
-                quoted(path),
-                context.call.host
-            ),
+            format!("{} on `{}` is a symbolic link", quoted(path), context.call.host),
             format!("name the file that it leads to: {}", quoted(target)),
         );
     }

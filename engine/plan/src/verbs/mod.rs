@@ -101,10 +101,9 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::InstallClientCertificates => {
             (certificates::client::needs, certificates::client::install)
         }
-        Verb::ClientCertificate => (
-            certificates::named_client::needs,
-            certificates::named_client::work,
-        ),
+        Verb::ClientCertificate => {
+            (certificates::named_client::needs, certificates::named_client::work)
+        }
         Verb::Uninstall => (uninstall::needs, uninstall::work),
         Verb::Configure => (member::configure::needs, member::configure::work),
         Verb::Setting => (member::setting::needs, member::setting::work),
@@ -284,19 +283,14 @@ impl VerbContext<'_> {
     fn without_answer(&self, why: String) -> PlanResult<Work> {
         let members = self.member_hosts();
         match self.failing([
-            Guard::AccessGranted {
-                members: members.clone(),
-            },
+            Guard::AccessGranted { members: members.clone() },
             Guard::ClusterHealthy { members },
         ]) {
             requires if requires.is_empty() => {
                 let help = runbook_model::guard::hints::REPAIR.to_owned();
                 Err(PlanErrorKind::Fault { why, help }.into())
             }
-            requires => Ok(Work {
-                requires,
-                ..Work::skipped(why)
-            }),
+            requires => Ok(Work { requires, ..Work::skipped(why) }),
         }
     }
 
@@ -365,10 +359,7 @@ pub(crate) struct Work {
 
 impl From<Vec<ActionDraft>> for Work {
     fn from(actions: Vec<ActionDraft>) -> Self {
-        Self {
-            actions,
-            ..Self::default()
-        }
+        Self { actions, ..Self::default() }
     }
 }
 
@@ -382,52 +373,37 @@ impl Work {
 
     /// Leaves out the actions that are there already, such as the directory of several uploads.
     fn append_new(&mut self, mut next: Work) {
-        next.actions
-            .retain(|new| self.actions.iter().all(|known| known.action != new.action));
+        next.actions.retain(|new| self.actions.iter().all(|known| known.action != new.action));
         self.append(next);
     }
 
     /// Nothing needs to be done on this host.
     pub(crate) fn skipped(why: String) -> Self {
-        Self {
-            details: vec![why],
-            ..Self::default()
-        }
+        Self { details: vec![why], ..Self::default() }
     }
 
     /// Nothing can be done on this host, although the reviewer may expect it.
     pub(crate) fn left_undone(why: String) -> Self {
-        Self {
-            notes: vec![why],
-            ..Self::default()
-        }
+        Self { notes: vec![why], ..Self::default() }
     }
 }
 
 /// A change without a diff.
 pub(crate) fn changes(summary: impl Into<String>) -> Change {
-    Change::Changes {
-        summary: summary.into(),
-        diff: None,
-        unstored_diff: None,
-    }
+    Change::Changes { summary: summary.into(), diff: None, unstored_diff: None }
 }
 
 /// Nothing changes, because the host already has what is needed.
 pub(crate) fn unchanged(found: impl Into<String>) -> Change {
-    Change::None {
-        found: found.into(),
-    }
+    Change::None { found: found.into() }
 }
 
 impl<'a> VerbCall<'a> {
     /// The host's member, or an error.
     pub(crate) fn member(&self) -> PlanResult<&'a MemberSpec> {
         self.member.ok_or_else(|| {
-            PlanErrorKind::Expression {
-                why: format!("`{}` has no etcd member here", self.host),
-            }
-            .into()
+            PlanErrorKind::Expression { why: format!("`{}` has no etcd member here", self.host) }
+                .into()
         })
     }
 
@@ -435,11 +411,10 @@ impl<'a> VerbCall<'a> {
     pub(crate) fn text(&self, name: &str) -> PlanResult<Option<String>> {
         match self.arguments.get(name) {
             None | Some(Value::Unset | Value::Unknown(_)) => Ok(None),
-            Some(Value::Secret(secret)) => Err(PlanErrorKind::SecretShown {
-                name: secret.name.clone(),
-                into: "the plan",
+            Some(Value::Secret(secret)) => {
+                Err(PlanErrorKind::SecretShown { name: secret.name.clone(), into: "the plan" }
+                    .into())
             }
-            .into()),
             Some(value) => Ok(value.text()),
         }
     }
@@ -460,17 +435,11 @@ impl<'a> VerbCall<'a> {
 
     /// An argument that names keys.
     fn prefix(&self, name: &str) -> PlanResult<Option<KeyName>> {
-        let parsed = self
-            .known_text(name)?
-            .map(|text| text.parse::<KeyName>())
-            .transpose();
+        let parsed = self.known_text(name)?.map(|text| text.parse::<KeyName>()).transpose();
         parsed.or_else(|error| {
             refuse(
                 error.to_string(),
-                format!(
-                    "write the prefix as {keys} prints it",
-                    keys = KEYS.with("list")
-                ),
+                format!("write the prefix as {keys} prints it", keys = KEYS.with("list")),
             )
         })
     }
@@ -512,10 +481,9 @@ impl<'a> VerbCall<'a> {
             Some(other) => Err(PlanErrorKind::Expression {
                 why: match other {
                     Value::Unknown(why) => format!("`mode` isn't known yet: {why}"),
-                    other => format!(
-                        "`mode` must be permission bits, but this is {}",
-                        other.kind()
-                    ),
+                    other => {
+                        format!("`mode` must be permission bits, but this is {}", other.kind())
+                    }
                 },
             }
             .into()),
@@ -531,16 +499,10 @@ impl<'a> VerbCall<'a> {
 
 /// Requests a file's kind, access and text.
 pub(crate) fn with_content(path: String) -> FileQuery {
-    FileQuery {
-        path,
-        content_limit: CONTENT_LIMIT,
-    }
+    FileQuery { path, content_limit: CONTENT_LIMIT }
 }
 
 /// Requests a file's kind, access and digest.
 pub(crate) fn digest_only(path: String) -> FileQuery {
-    FileQuery {
-        path,
-        content_limit: 0,
-    }
+    FileQuery { path, content_limit: 0 }
 }

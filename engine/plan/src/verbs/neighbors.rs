@@ -31,20 +31,13 @@ pub(crate) fn check(context: &VerbContext<'_>, work: &Work) -> PlanResult<()> {
         return Ok(());
     }
 
-    let changes = work
-        .actions
-        .iter()
-        .filter(|draft| !matches!(draft.change, Change::None { .. }));
+    let changes = work.actions.iter().filter(|draft| !matches!(draft.change, Change::None { .. }));
     for draft in changes {
         let (Action::WriteFile { path, .. } | Action::Upload { dest: path, .. }) = &draft.action
         else {
             continue;
         };
-        let Some(file) = found
-            .facts
-            .files
-            .get(path)
-            .filter(|file| file.kind != FileKind::Absent)
+        let Some(file) = found.facts.files.get(path).filter(|file| file.kind != FileKind::Absent)
         else {
             continue;
         };
@@ -73,27 +66,15 @@ pub(crate) fn check(context: &VerbContext<'_>, work: &Work) -> PlanResult<()> {
 }
 
 fn is_read_by_etcd(facts: &HostFacts, path: &str) -> bool {
-    let real = |path: &str| {
-        facts
-            .real_paths
-            .get(path)
-            .map_or(path, String::as_str)
-            .to_owned()
-    };
+    let real = |path: &str| facts.real_paths.get(path).map_or(path, String::as_str).to_owned();
     // A package's unit that nobody has configured isn't a member.
-    let units = facts
-        .services
-        .values()
-        .filter_map(|unit| unit.next_start.as_ref());
-    let units: Vec<_> = units
-        .filter(|next| has_member_settings(&next.settings))
-        .collect();
+    let units = facts.services.values().filter_map(|unit| unit.next_start.as_ref());
+    let units: Vec<_> = units.filter(|next| has_member_settings(&next.settings)).collect();
 
     let running = facts.etcd_processes.iter().map(|process| &process.settings);
     let settings = running.chain(units.iter().map(|next| &next.settings));
     let values = settings.flat_map(|all| all.iter().map(|(_, setting)| &setting.value));
-    let mut read = values
-        .chain(units.iter().flat_map(|next| &next.files))
-        .chain(&facts.start_files);
+    let mut read =
+        values.chain(units.iter().flat_map(|next| &next.files)).chain(&facts.start_files);
     read.any(|known| real(known) == real(path))
 }

@@ -54,9 +54,7 @@ impl PackageLists {
 fn is_plain(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && !text.ends_with('-')
-        && text
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "+-.:~_^".contains(c))
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "+-.:~_^".contains(c))
 }
 
 fn arguments(call: &VerbCall<'_>) -> PlanResult<(String, Wanted)> {
@@ -72,9 +70,7 @@ fn arguments(call: &VerbCall<'_>) -> PlanResult<(String, Wanted)> {
         }
         (_, Some(version))
             if !is_plain(
-                version
-                    .strip_suffix('*')
-                    .map_or(&version, |v| v.trim_end_matches('-')),
+                version.strip_suffix('*').map_or(&version, |v| v.trim_end_matches('-')),
             ) =>
         {
             return refuse(
@@ -112,19 +108,13 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 
 pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let mut work = change_packages(context)?;
-    let changes_any = work
-        .actions
-        .iter()
-        .any(|draft| !matches!(draft.change, Change::None { .. }));
+    let changes_any = work.actions.iter().any(|draft| !matches!(draft.change, Change::None { .. }));
     if context.call.arguments.contains_key("refresh") && changes_any {
         work.actions.insert(
             0,
             ActionDraft {
                 summary: "refresh the package lists".to_owned(),
-                action: Action::Package {
-                    name: ALL.to_owned(),
-                    change: PackageChange::Refresh,
-                },
+                action: Action::Package { name: ALL.to_owned(), change: PackageChange::Refresh },
                 change: changes("the newest lists"),
                 undo: Vec::new(),
             },
@@ -162,10 +152,7 @@ fn upgrade(context: &VerbContext<'_>, name: String) -> PlanResult<Work> {
     }
     if context.package_lists == PackageLists::Refreshed && !refreshes {
         let note = "a program refreshes the package lists, so the upgrades are unknown, and `if changed` holds on every host; instead of that program, write `refresh` after `latest`";
-        return Ok(Work {
-            notes: vec![note.to_owned()],
-            ..upgrade_after_refresh(name)
-        });
+        return Ok(Work { notes: vec![note.to_owned()], ..upgrade_after_refresh(name) });
     }
     let packages = upgrades(context, &name)?;
     let mut work = install(context, name, packages)?;
@@ -185,17 +172,9 @@ fn upgrade_after_refresh(name: String) -> Work {
             ALL => "upgrade packages".to_owned(),
             _ => format!("upgrade package {name}"),
         },
-        action: Action::Package {
-            name: name.clone(),
-            change: PackageChange::Upgrade { except },
-        },
-        change: Change::Unknown {
-            why: "the run refreshes the package lists first".to_owned(),
-        },
-        undo: vec![Action::Package {
-            name,
-            change: PackageChange::Restore,
-        }],
+        action: Action::Package { name: name.clone(), change: PackageChange::Upgrade { except } },
+        change: Change::Unknown { why: "the run refreshes the package lists first".to_owned() },
+        undo: vec![Action::Package { name, change: PackageChange::Restore }],
     }]
     .into()
 }
@@ -224,25 +203,17 @@ fn upgrades(context: &VerbContext<'_>, name: &str) -> PlanResult<Versions> {
     let Some(upgrades) = &context.facts.upgrades else {
         return refuse(
             format!("`{}` can't list upgrades", context.call.host),
-            format!(
-                "run `{}` there, and fix what it reports",
-                commands(context).update
-            ),
+            format!("run `{}` there, and fix what it reports", commands(context).update),
         );
     };
-    let chosen = upgrades
-        .iter()
-        .filter(|(package, _)| name == ALL || *package == name);
+    let chosen = upgrades.iter().filter(|(package, _)| name == ALL || *package == name);
     let chosen = chosen.filter(|(package, _)| installed(context, package).is_some());
-    Ok(chosen
-        .map(|(package, version)| (package.clone(), Some(version.clone())))
-        .collect())
+    Ok(chosen.map(|(package, version)| (package.clone(), Some(version.clone()))).collect())
 }
 
 fn install(context: &VerbContext<'_>, name: String, packages: Versions) -> PlanResult<Work> {
-    let (etcd, packages): (Versions, Versions) = packages
-        .into_iter()
-        .partition(|(name, _)| ETCD_PACKAGES.contains(&name.as_str()));
+    let (etcd, packages): (Versions, Versions) =
+        packages.into_iter().partition(|(name, _)| ETCD_PACKAGES.contains(&name.as_str()));
     let mut transitions = Vec::new();
     for (package, version) in &packages {
         let (old, version) = (installed(context, package), version.as_deref());
@@ -251,12 +222,7 @@ fn install(context: &VerbContext<'_>, name: String, packages: Versions) -> PlanR
             transitions.push((package.clone(), version.unwrap_or("installed").to_owned()));
         }
     }
-    let mut work = plan_change(
-        context,
-        name,
-        PackageChange::Install(packages),
-        &transitions,
-    );
+    let mut work = plan_change(context, name, PackageChange::Install(packages), &transitions);
     if !etcd.is_empty() {
         work.notes
             .push("etcd's packages aren't upgraded: use `upgrade.etcdrb` for that".to_owned());
@@ -280,31 +246,18 @@ fn plan_change(
     for (package, new) in transitions {
         let old = installed(context, package);
         let part = format!("{} -> {new}", old.unwrap_or("absent"));
-        parts.push(if name == ALL {
-            format!("{package} {part}")
-        } else {
-            part
-        });
+        parts.push(if name == ALL { format!("{package} {part}") } else { part });
         let lost = old.filter(|old| offered_instead(context, package, Some(old)).is_some());
         gone.extend(lost.map(|old| format!("{package} {old}")));
     }
     let (summary, found) = match change {
         PackageChange::Remove => (format!("remove package {name}"), "not installed"),
-        _ if name == ALL => (
-            "upgrade packages".to_owned(),
-            "the package lists have no upgrades",
-        ),
-        _ => (
-            format!("install package {name}"),
-            installed(context, &name).unwrap_or_default(),
-        ),
+        _ if name == ALL => ("upgrade packages".to_owned(), "the package lists have no upgrades"),
+        _ => (format!("install package {name}"), installed(context, &name).unwrap_or_default()),
     };
     let (mut undo, mut notes) = (Vec::new(), Vec::new());
     if gone.is_empty() {
-        undo.push(Action::Package {
-            name: name.clone(),
-            change: PackageChange::Restore,
-        });
+        undo.push(Action::Package { name: name.clone(), change: PackageChange::Restore });
     } else {
         notes.push(format!(
             "`{summary}` can't be undone: the package lists don't have {}",
@@ -314,17 +267,10 @@ fn plan_change(
     let draft = ActionDraft {
         summary,
         action: Action::Package { name, change },
-        change: if parts.is_empty() {
-            unchanged(found)
-        } else {
-            changes(parts.join(", "))
-        },
+        change: if parts.is_empty() { unchanged(found) } else { changes(parts.join(", ")) },
         undo,
     };
-    Work {
-        notes,
-        ..vec![draft].into()
-    }
+    Work { notes, ..vec![draft].into() }
 }
 
 /// The versions in the host's package lists, if they are known to lack the wanted one.
@@ -339,11 +285,7 @@ fn offered_instead<'a>(
 
 /// Whether an earlier line changes the package sources. The run then updates the lists.
 fn has_new_sources(context: &VerbContext<'_>) -> bool {
-    const SOURCES: [&str; 3] = [
-        "/etc/apt/sources.list",
-        "/etc/yum.repos.d/",
-        "/etc/zypp/repos.d/",
-    ];
+    const SOURCES: [&str; 3] = ["/etc/apt/sources.list", "/etc/yum.repos.d/", "/etc/zypp/repos.d/"];
     let before = context.observed.facts(context.call.host);
     context.facts.files.iter().any(|(path, file)| {
         let old = before.and_then(|facts| facts.files.get(path));
@@ -357,10 +299,7 @@ fn check_offered(
     package: &str,
     version: Option<&str>,
 ) -> PlanResult<()> {
-    let lacks = format!(
-        "the package lists of `{}` don't have `{package}`",
-        context.call.host
-    );
+    let lacks = format!("the package lists of `{}` don't have `{package}`", context.call.host);
     let Commands { search, update } = commands(context);
     let is_outdated = has_new_sources(context) || context.package_lists == PackageLists::Refreshed;
     match offered_instead(context, package, version).filter(|_| !is_outdated) {
@@ -370,11 +309,7 @@ fn check_offered(
             format!("look up its name there with `{search} {package}`, or run `{update}`"),
         ),
         Some(all @ [newest, ..]) => refuse(
-            format!(
-                "{lacks} {}, only {}",
-                version.unwrap_or_default(),
-                quoted(&all.join(", "))
-            ),
+            format!("{lacks} {}, only {}", version.unwrap_or_default(), quoted(&all.join(", "))),
             format!("write `package {package:?} version {newest:?}`, or run `{update}` there"),
         ),
     }

@@ -49,18 +49,12 @@ pub(crate) fn missing<'a>(
     spec: &MemberSpec,
     facts: &HostFacts,
 ) -> Vec<Guard> {
-    let is_written = |path: &String| {
-        facts
-            .files
-            .get(path)
-            .is_some_and(|file| file.kind != FileKind::Absent)
-    };
+    let is_written =
+        |path: &String| facts.files.get(path).is_some_and(|file| file.kind != FileKind::Absent);
     let programs = actions.flat_map(|action| run_by(action, spec, facts));
     let programs = programs.filter(|program| !is_written(program) && !facts.has_program(program));
-    let guard = |program| Guard::ToolsPresent {
-        members: vec![spec.host.clone()],
-        tools: vec![program],
-    };
+    let guard =
+        |program| Guard::ToolsPresent { members: vec![spec.host.clone()], tools: vec![program] };
     programs.map(guard).collect()
 }
 
@@ -71,26 +65,21 @@ fn run_by(action: &Action, spec: &MemberSpec, facts: &HostFacts) -> Vec<String> 
         Action::User { .. } => named(&["useradd"]),
         Action::InstallPackages { .. } if !etcd_packages::uses_rpm(facts) => named(&["apt-get"]),
         Action::InstallArchive { .. } => named(&["tar", "gzip"]),
-        Action::Service {
-            state,
-            unit,
-            process,
-            ..
-        } if *state != ServiceState::Stopped && *unit == spec.unit => {
+        Action::Service { state, unit, process, .. }
+            if *state != ServiceState::Stopped && *unit == spec.unit =>
+        {
             let binary = process.as_ref().map(|process| process.binary.clone());
             let binary = binary.or_else(|| in_own_unit(spec, facts));
             // Without `etcd_bin_dir`, any etcd that is found will do.
             let name = |path| spec.bin_dir.as_ref().map_or("etcd".to_owned(), |_| path);
             binary.map(name).into_iter().collect()
         }
-        Action::RehearseMember {
-            part: Rehearsal::Start { etcd, user, .. },
-            ..
-        } if *user != facts.user => named(&[etcd, "setpriv"]),
-        Action::RehearseMember {
-            part: Rehearsal::Start { etcd, .. },
-            ..
-        } => named(&[etcd]),
+        Action::RehearseMember { part: Rehearsal::Start { etcd, user, .. }, .. }
+            if *user != facts.user =>
+        {
+            named(&[etcd, "setpriv"])
+        }
+        Action::RehearseMember { part: Rehearsal::Start { etcd, .. }, .. } => named(&[etcd]),
         _ => Vec::new(),
     }
 }
@@ -100,10 +89,6 @@ fn run_by(action: &Action, spec: &MemberSpec, facts: &HostFacts) -> Vec<String> 
 fn in_own_unit(spec: &MemberSpec, facts: &HostFacts) -> Option<String> {
     let text = facts.files.get(&spec.unit_file())?.content.as_deref()?;
     let binary = member::binary(spec, Some(facts), "etcd");
-    let mut commands = text
-        .lines()
-        .filter_map(|line| line.strip_prefix("ExecStart="));
-    commands
-        .any(|command| command.split(' ').next() == Some(&binary))
-        .then_some(binary)
+    let mut commands = text.lines().filter_map(|line| line.strip_prefix("ExecStart="));
+    commands.any(|command| command.split(' ').next() == Some(&binary)).then_some(binary)
 }

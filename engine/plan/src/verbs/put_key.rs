@@ -44,10 +44,8 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             );
         }
     };
-    let put = KeyPut {
-        value: value(context)?,
-        if_absent: context.call.arguments.contains_key("if"),
-    };
+    let put =
+        KeyPut { value: value(context)?, if_absent: context.call.arguments.contains_key("if") };
     let change = change(key, found, &put)?;
     let write = PlannedKey {
         key: key.clone(),
@@ -67,11 +65,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         put: Some(put),
         written: WrittenKeys::default(),
     };
-    let mut work = Work::from(vec![keys::draft(
-        format!("put the key `{key}`"),
-        &restore,
-        change,
-    )]);
+    let mut work = Work::from(vec![keys::draft(format!("put the key `{key}`"), &restore, change)]);
     if writes {
         check_room(context.observed, size).or_else(|no_room| refuse(no_room.why, no_room.help))?;
         if !restore.backup.is_empty() {
@@ -108,9 +102,7 @@ fn value(context: &VerbContext<'_>) -> PlanResult<FileContent> {
     }
     if let Some(path) = call.known_text("source")? {
         let text = call.run.files.required_text(&path);
-        return Ok(text
-            .map_err(|detail| PlanErrorKind::LocalFile { path, detail })?
-            .into());
+        return Ok(text.map_err(|detail| PlanErrorKind::LocalFile { path, detail })?.into());
     }
     let Some(Value::Secret(secret)) = call.arguments.get("value") else {
         return call.required_text("value").map(FileContent::from);
@@ -122,22 +114,14 @@ fn value(context: &VerbContext<'_>) -> PlanResult<FileContent> {
         text: None,
     };
     let secrets = BTreeMap::from([("value".to_owned(), secret.clone())]);
-    file.text = Some(template::render_secret(
-        &secret.name,
-        &file,
-        call.host.as_str(),
-        &secrets,
-    )?);
+    file.text = Some(template::render_secret(&secret.name, &file, call.host.as_str(), &secrets)?);
     Ok(FileContent::Secret(Box::new(file)))
 }
 
 /// The old value is never shown: nothing says whether it's a secret.
 fn change(key: &KeyName, found: Option<&KeyFacts>, put: &KeyPut) -> PlanResult<Change> {
     let text = put.text().unwrap_or_default();
-    let wanted = KeyFacts::from(&StoredKey {
-        value: text.into(),
-        ..StoredKey::default()
-    });
+    let wanted = KeyFacts::from(&StoredKey { value: text.into(), ..StoredKey::default() });
     match found {
         Some(_) if put.if_absent => return Ok(unchanged("it exists")),
         Some(found) if found.has_lease => {
@@ -187,10 +171,7 @@ mod tests {
             change(
                 &KeyName(b"/k".into()),
                 found.as_ref(),
-                &KeyPut {
-                    value: text.into(),
-                    if_absent,
-                },
+                &KeyPut { value: text.into(), if_absent },
             )
             .ok()
         };
@@ -202,18 +183,9 @@ mod tests {
             })
         };
         assert_eq!(decide(None, "new", true), writes("absent -> 3 B"));
-        assert_eq!(
-            decide(Some(("older", false)), "new", false),
-            writes("5 B -> 3 B")
-        );
-        assert_eq!(
-            decide(Some(("new", false)), "new", false),
-            Some(unchanged("the same value"))
-        );
-        assert_eq!(
-            decide(Some(("older", true)), "new", true),
-            Some(unchanged("it exists"))
-        );
+        assert_eq!(decide(Some(("older", false)), "new", false), writes("5 B -> 3 B"));
+        assert_eq!(decide(Some(("new", false)), "new", false), Some(unchanged("the same value")));
+        assert_eq!(decide(Some(("older", true)), "new", true), Some(unchanged("it exists")));
         assert_eq!(decide(Some(("new", true)), "new", false), None);
         assert_eq!(decide(None, &"x".repeat(SIZE_LIMIT), false), None);
     }

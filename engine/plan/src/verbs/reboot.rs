@@ -47,11 +47,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
 fn check_host(context: &VerbContext<'_>) -> PlanResult<()> {
     let host = context.call.host;
     // This finds local connections, and also SSH to this machine under any name.
-    let own = context
-        .call
-        .run
-        .files
-        .text("/proc/sys/kernel/random/boot_id");
+    let own = context.call.run.files.text("/proc/sys/kernel/random/boot_id");
     if own.unwrap_or_default().trim() == context.facts.boot_id {
         return refuse(
             format!("`{host}` is the control node: a reboot would end the run"),

@@ -22,26 +22,15 @@ pub(super) fn choose(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
         Version::parse(&member::installed_version(m, context.view.facts(&m.host)?)?)
     };
     let is_set_up = |m: &&MemberSpec| {
-        let is_earlier = context
-            .step_hosts
-            .iter()
-            .take_while(|h| **h != spec.host)
-            .any(|h| *h == m.host);
+        let is_earlier =
+            context.step_hosts.iter().take_while(|h| **h != spec.host).any(|h| *h == m.host);
         is_earlier || !context.step_hosts.contains(&m.host)
     };
-    let of_others = context
-        .call
-        .run
-        .members
-        .iter()
-        .filter(is_set_up)
-        .filter_map(installed)
-        .min()
-        .map(series);
+    let of_others =
+        context.call.run.members.iter().filter(is_set_up).filter_map(installed).min().map(series);
     let snapshots = context.observed.snapshots.values();
-    let least = snapshots
-        .filter_map(|found| MinorVersion::parse(found.needs_version.as_ref()?))
-        .max();
+    let least =
+        snapshots.filter_map(|found| MinorVersion::parse(found.needs_version.as_ref()?)).max();
     let offered = offered(context, spec, installed(spec));
     let fitting = offered
         .iter()
@@ -57,11 +46,8 @@ pub(super) fn choose(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
         return refuse(format!("`{}`: {}", spec.host, trace.what), &trace.help);
     }
     // A cluster calls itself 3.0 for its first seconds.
-    let needed = of_others
-        .max(least)
-        .filter(|v| v.1 > 0)
-        .map(|v| format!(" {v}"))
-        .unwrap_or_default();
+    let needed =
+        of_others.max(least).filter(|v| v.1 > 0).map(|v| format!(" {v}")).unwrap_or_default();
     let versions = Vec::from_iter(offered.iter().map(Version::to_string)).join(", ");
     let (found, help) = match (&spec.install, offered.is_empty()) {
         (Install::Present, true) => ("it has none, and the inventory doesn't say how to install it".to_owned(), how_to_install(context.observed, &spec.host)),
@@ -70,10 +56,7 @@ pub(super) fn choose(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
         (Install::Archive { version: Some(named), .. }, false) => (format!("`etcd_version` is {named}"), format!("set it to a release of etcd{needed} in `etcd_archive`, or remove it")),
         (_, false) => (format!("only {versions} is at hand"), format!("{ARCHIVE}{needed}")),
     };
-    refuse(
-        format!("`{}` needs etcd{needed}, but {found}", spec.host),
-        help,
-    )
+    refuse(format!("`{}` needs etcd{needed}, but {found}", spec.host), help)
 }
 
 /// The versions that the inventory's way of installing can give the host.
@@ -85,23 +68,14 @@ fn offered(
     let mut all = match (&spec.install, spec.install.version()) {
         (Install::Present, _) => copied_binaries::versions(context),
         // The archive is looked for later, with a better error.
-        (
-            Install::Archive {
-                version: Some(_), ..
-            },
-            Some(version),
-        ) => vec![version],
+        (Install::Archive { version: Some(_), .. }, Some(version)) => vec![version],
         (Install::Archive { path, .. }, _) => {
             archives::versions(context.call.run.files, path, &context.facts.arch)
         }
         (Install::Package { .. }, Some(version)) => vec![version],
         (Install::Package { .. }, None) => {
             let listed = etcd_packages::offered(context.facts);
-            listed
-                .into_iter()
-                .flatten()
-                .filter_map(|text| Version::parse(text))
-                .collect()
+            listed.into_iter().flatten().filter_map(|text| Version::parse(text)).collect()
         }
     };
     all.extend(installed.filter(|version| !all.contains(version)));

@@ -28,11 +28,7 @@ pub(super) fn service(context: &VerbContext<'_>) -> PlanResult<Work> {
     let members = context.call.run.members.iter();
     let restored: Vec<_> = members.filter(|m| origin(context, m).is_some()).collect();
     let is_down = |spec: &&&MemberSpec| cluster::status(context, &spec.host).is_none();
-    let is_last = restored
-        .iter()
-        .filter(is_down)
-        .map(|m| &m.host)
-        .eq([&own.host]);
+    let is_last = restored.iter().filter(is_down).map(|m| &m.host).eq([&own.host]);
     if let Some(origin) = origin(context, own).filter(|_| is_last)
         && let Some(snapshot) = restored_snapshot(context, own, origin)
     {
@@ -52,22 +48,12 @@ fn with_later_client(context: &VerbContext<'_>, spec: &MemberSpec) -> View {
     let mut view = context.observed.clone();
     if is_created(context, &Layout::new(&spec.control_pki_dir).client().key) {
         let is_issued = !context.view.has_restored_certificates
-            || context
-                .call
-                .run
-                .members
-                .iter()
-                .any(|m| gets_certificate(context, m));
+            || context.call.run.members.iter().any(|m| gets_certificate(context, m));
         view.client_name.clone_from(&context.view.client_name);
-        view.client_not_after = context
-            .view
-            .client_not_after
-            .filter(|_| !is_issued)
-            .or(Some(i64::MAX));
+        view.client_not_after =
+            context.view.client_not_after.filter(|_| !is_issued).or(Some(i64::MAX));
         view.unusable_certificates = None;
-        view.cluster
-            .members
-            .retain(|_, probe| matches!(probe, MemberProbe::Serving(_)));
+        view.cluster.members.retain(|_, probe| matches!(probe, MemberProbe::Serving(_)));
     }
     view
 }
@@ -81,23 +67,14 @@ fn gets_certificate(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
 }
 
 fn starts(work: &Work, spec: &MemberSpec) -> bool {
-    let mut changes = work
-        .actions
-        .iter()
-        .filter_map(|draft| draft.action.service_state());
+    let mut changes = work.actions.iter().filter_map(|draft| draft.action.service_state());
     changes.any(|(unit, state)| unit == spec.unit && state != ServiceState::Stopped)
 }
 
 /// The receipt of a member's data, if this run restores it.
 fn origin<'a>(context: &VerbContext<'a>, spec: &MemberSpec) -> Option<&'a DataDirOrigin> {
-    let dir = context
-        .view
-        .facts(&spec.host)?
-        .data_dirs
-        .get(&spec.data_dir)?;
-    dir.origin
-        .as_ref()
-        .filter(|origin| origin.run == context.call.run.id)
+    let dir = context.view.facts(&spec.host)?.data_dirs.get(&spec.data_dir)?;
+    dir.origin.as_ref().filter(|origin| origin.run == context.call.run.id)
 }
 
 /// None if the snapshot is invalid, or its member has no usable data: other guards refuse that.
@@ -125,21 +102,13 @@ fn guards(
     snapshot: RestoredSnapshot,
 ) -> Vec<Guard> {
     let settings = |spec: &MemberSpec| start_settings(context, spec).unwrap_or_default();
-    let quotas = restored
-        .iter()
-        .filter_map(|spec| Some((spec.host.clone(), quota(spec, &settings(spec))?)));
+    let quotas =
+        restored.iter().filter_map(|spec| Some((spec.host.clone(), quota(spec, &settings(spec))?)));
     let mut guards = vec![
-        Guard::SnapshotUncorrupted {
-            snapshot: snapshot.clone(),
-        },
-        Guard::SnapshotWithinQuota {
-            snapshot: snapshot.clone(),
-            quotas: quotas.collect(),
-        },
+        Guard::SnapshotUncorrupted { snapshot: snapshot.clone() },
+        Guard::SnapshotWithinQuota { snapshot: snapshot.clone(), quotas: quotas.collect() },
     ];
-    let unchanged = restored
-        .iter()
-        .filter(|spec| !gets_certificate(context, spec));
+    let unchanged = restored.iter().filter(|spec| !gets_certificate(context, spec));
     let members = unchanged.map(|spec| spec.host.clone()).collect();
     guards.push(Guard::CertificatesUsable { members });
     // A member that lets this machine take a snapshot already has a user for it.
@@ -158,13 +127,8 @@ fn guards(
 /// The settings of the next start, with those that a drop-in adds to runbook's own file.
 fn start_settings(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<Settings> {
     let facts = context.view.facts(&spec.host)?;
-    let of_unit = facts
-        .services
-        .get(&spec.unit)
-        .and_then(|service| service.next_start.as_ref());
-    let of_unit = of_unit
-        .map(|next| next.settings.clone())
-        .unwrap_or_default();
+    let of_unit = facts.services.get(&spec.unit).and_then(|service| service.next_start.as_ref());
+    let of_unit = of_unit.map(|next| next.settings.clone()).unwrap_or_default();
     Some(next_settings(facts, spec).or(of_unit))
 }
 
@@ -174,10 +138,7 @@ fn quota(spec: &MemberSpec, settings: &Settings) -> Option<u64> {
         return spec.quota_bytes;
     }
     // A negative quota turns the limit off.
-    match settings
-        .get("quota-backend-bytes")
-        .map_or(Ok(0), str::parse)
-    {
+    match settings.get("quota-backend-bytes").map_or(Ok(0), str::parse) {
         Ok(0) => Some(DEFAULT_QUOTA),
         bytes => bytes.ok(),
     }
@@ -196,10 +157,7 @@ fn disarm(
     snapshot: &RestoredSnapshot,
 ) -> Option<ActionDraft> {
     let (_, alarms) = snapshot.size_and_alarms(context.observed)?;
-    let ids: BTreeSet<_> = alarms
-        .iter()
-        .map(|a| format!("{:x}", a.member_id))
-        .collect();
+    let ids: BTreeSet<_> = alarms.iter().map(|a| format!("{:x}", a.member_id)).collect();
     let kinds: BTreeSet<_> = alarms.iter().map(|alarm| alarm.kind.as_str()).collect();
     (!alarms.is_empty()).then(|| ActionDraft {
         action: Action::ChangeCluster {

@@ -136,17 +136,14 @@ pub(super) fn planned_keys(
 /// The plan's warnings about those keys. A safety backup only mentions the faults.
 pub(super) fn gap_notes(planned: &PlannedKeys, is_routine: bool) -> Vec<String> {
     // Only the run reads the configuration.
-    let condition = if planned.unsaved_configs.is_empty() {
-        ""
-    } else {
-        "unless a KMS has the key, "
-    };
+    let condition =
+        if planned.unsaved_configs.is_empty() { "" } else { "unless a KMS has the key, " };
     let notes = planned.coverage.gaps().into_iter().filter_map(|gap| {
         let text = gap.describe("the backup");
         match (gap.is_fault, is_routine) {
-            (true, true) => Some(format!(
-                "{condition}the run saves the backup, and then fails: {text}"
-            )),
+            (true, true) => {
+                Some(format!("{condition}the run saves the backup, and then fails: {text}"))
+            }
             (true, false) => Some(format!("{condition}{text}")),
             (false, true) => Some(text),
             (false, false) => None,
@@ -165,32 +162,18 @@ pub(super) fn describe(context: &VerbContext<'_>, sources: &SecretSources) -> St
     let has_pki = context.call.member.is_some_and(|spec| {
         let dir = &spec.control_pki_dir;
         context.call.run.files.exists(dir)
-            || context
-                .view
-                .created_files
-                .iter()
-                .any(|file| file.starts_with(dir))
+            || context.view.created_files.iter().any(|file| file.starts_with(dir))
     });
     let of_hosts = || sources.kubernetes_keys.iter().flat_map(BTreeMap::values);
-    let keys = if of_hosts().any(has_more_than_etcd_ca) {
-        "Kubernetes' keys"
-    } else {
-        "etcd's CA"
-    };
+    let keys = if of_hosts().any(has_more_than_etcd_ca) { "Kubernetes' keys" } else { "etcd's CA" };
     let parts = [
         ("`pki_dir`", has_pki && !sources.without_pki_dir),
         (keys, of_hosts().next().is_some()),
-        (
-            "the API server's encryption configuration",
-            !sources.encryption_configs.is_empty(),
-        ),
+        ("the API server's encryption configuration", !sources.encryption_configs.is_empty()),
         ("the server's token", !sources.tokens.is_empty()),
     ];
-    let parts: Vec<_> = parts
-        .iter()
-        .filter(|(_, is_there)| *is_there)
-        .map(|(name, _)| *name)
-        .collect();
+    let parts: Vec<_> =
+        parts.iter().filter(|(_, is_there)| *is_there).map(|(name, _)| *name).collect();
     if parts.is_empty() && !context.call.run.files.saved_secrets().required().any() {
         String::new()
     } else if parts.is_empty() {
@@ -208,10 +191,7 @@ pub(crate) fn saved(found: &SnapshotFacts) -> Option<&SavedSecrets> {
 pub(crate) fn needs_after(view: &View) -> Needs {
     let mut all = view.snapshots.values().filter_map(saved);
     let has_config = all.any(|secrets| secrets.files.contains_key(ENCRYPTION_FILE));
-    let keys = view
-        .snapshots
-        .values()
-        .flat_map(SnapshotFacts::kubernetes_keys);
+    let keys = view.snapshots.values().flat_map(SnapshotFacts::kubernetes_keys);
     let keys: Vec<_> = keys.map(|(path, _)| path).collect();
 
     let requests = view.hosts.keys().filter_map(|host| {
@@ -222,29 +202,22 @@ pub(crate) fn needs_after(view: &View) -> Needs {
             request.files.push(digest_only(path.clone()));
         }
         let used = key_files(view.specs.get(host), facts);
-        for path in keys
-            .iter()
-            .filter(|path| used.values().any(|own| own == *path))
-        {
+        for path in keys.iter().filter(|path| used.values().any(|own| own == *path)) {
             request.dirs.push(paths::parent(path).to_owned());
             request.files.push(digest_only((*path).to_owned()));
         }
         (!request.files.is_empty()).then(|| (host.clone(), request))
     });
-    Needs {
-        hosts: requests.collect(),
-        ..Needs::default()
-    }
+    Needs { hosts: requests.collect(), ..Needs::default() }
 }
 
 /// The files on this machine are listed under the step's first host.
 pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     let source = call.required_text("from")?;
-    let (Some(found), Some(first)) = (
-        context.view.snapshots.get(&source),
-        call.run.members.first(),
-    ) else {
+    let (Some(found), Some(first)) =
+        (context.view.snapshots.get(&source), call.run.members.first())
+    else {
         return refuse(
             format!("`{source}` wasn't read as a backup of a cluster"),
             "add `require snapshot-fits(members, snapshot)` above the first step",
@@ -263,10 +236,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
                 .step_hosts
                 .iter()
                 .filter(|h| {
-                    context
-                        .observed
-                        .facts(h)
-                        .is_some_and(|f| f.encryption_config().is_some())
+                    context.observed.facts(h).is_some_and(|f| f.encryption_config().is_some())
                 })
                 .peekable();
             let is_needed = apis.peek().is_none() || !apis.all(is_in_use);
@@ -307,12 +277,7 @@ fn absent_keys<'a>(
     let named = server.into_iter().flat_map(EtcdServers::named_keys);
     named
         .filter(|path| facts.encryption_config() != Some(*path))
-        .filter(|path| {
-            facts
-                .files
-                .get(*path)
-                .is_some_and(|file| file.kind == FileKind::Absent)
-        })
+        .filter(|path| facts.files.get(*path).is_some_and(|file| file.kind == FileKind::Absent))
         .map(|path| (path, format!("{KEYS_DIR}{path}")))
         .filter(|(_, name)| secrets.files.contains_key(name))
         .collect()
@@ -324,15 +289,7 @@ fn path_in(dir: &str, name: &str) -> String {
 
 /// The SHA-256 of a file in `pki_dir`.
 fn stored(context: &VerbContext<'_>, dir: &str, name: &str) -> Option<String> {
-    Some(
-        context
-            .call
-            .run
-            .files
-            .digest(&path_in(dir, name))
-            .ok()?
-            .sha256,
-    )
+    Some(context.call.run.files.digest(&path_in(dir, name)).ok()?.sha256)
 }
 
 /// The SHA-256 of the encryption configuration on a host.
@@ -361,9 +318,7 @@ fn certificate_files(
     // A certificate only works with its own key.
     let is_incomplete = |name: &String| {
         let stem = |name: &String| Path::new(name).with_extension("");
-        names
-            .clone()
-            .any(|other| stem(other) == stem(name) && !exists(other))
+        names.clone().any(|other| stem(other) == stem(name) && !exists(other))
     };
     let wanted = names.clone().filter(|name| match is_replaced {
         true => context.call.is_true("replace"),
@@ -382,11 +337,7 @@ fn write_here(
     let replaced = Vec::from_iter(
         paths.filter(|path| context.call.run.files.exists(&path.display().to_string())),
     );
-    let before = if replaced.is_empty() {
-        "absent"
-    } else {
-        "other files"
-    };
+    let before = if replaced.is_empty() { "absent" } else { "other files" };
     (!files.is_empty()).then(|| ActionDraft {
         summary: format!("write the backup's secrets to {dir} on the control node"),
         change: changes(format!("{before} -> {}", files.join(", "))),
@@ -402,10 +353,7 @@ fn write_here(
 
 /// A different file may have the old keys and newer ones, so it is only replaced on request.
 fn encryption_config(context: &VerbContext<'_>, dir: &str, secrets: &SavedSecrets) -> Option<Work> {
-    let (sha256, dest) = (
-        secrets.files.get(ENCRYPTION_FILE)?,
-        context.facts.encryption_config()?,
-    );
+    let (sha256, dest) = (secrets.files.get(ENCRYPTION_FILE)?, context.facts.encryption_config()?);
     let found = context.facts.files.get(dest)?;
     let is_absent = found.kind == FileKind::Absent;
     let is_replaced = context.call.run.replaces_files && found.sha256.as_ref() != Some(sha256);
@@ -414,11 +362,7 @@ fn encryption_config(context: &VerbContext<'_>, dir: &str, secrets: &SavedSecret
             source: format!("{dir}/{ENCRYPTION_FILE}"),
             dest: dest.clone(),
             digest: None,
-            access: if is_absent {
-                host_files::root_access(0o600)
-            } else {
-                found.access()
-            },
+            access: if is_absent { host_files::root_access(0o600) } else { found.access() },
             secret: true,
             may_replace: false,
         };

@@ -22,27 +22,19 @@ fn service<'a>(call: &VerbCall<'a>) -> PlanResult<Service<'a>> {
     if let Some(spec) = call.member
         && (name == MEMBER_UNIT || name == spec.unit)
     {
-        return Ok(Service {
-            name: spec.unit.clone(),
-            member: Some(spec),
-        });
+        return Ok(Service { name: spec.unit.clone(), member: Some(spec) });
     }
     if let Some((_, kind @ ("mount" | "automount" | "target" | "slice" | "swap"))) =
         name.rsplit_once('.')
     {
         return refuse(
-            format!(
-                "{} is a {kind} unit, and a member may depend on it",
-                quoted(&name)
-            ),
+            format!("{} is a {kind} unit, and a member may depend on it", quoted(&name)),
             "`service` works on services, timers, sockets and paths; for other units, use `shell`",
         );
     }
     let is_valid = !name.is_empty()
         && !name.starts_with('-')
-        && name
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "._-@:".contains(c));
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-@:".contains(c));
     if !is_valid {
         return Err(PlanErrorKind::UnsafeValue {
             what: "the unit".to_owned(),
@@ -95,10 +87,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         && is_missing
         && !context.may_have_new_files()
     {
-        work.notes.push(format!(
-            "there is no service `{}` to stop: check its name",
-            unit.name
-        ));
+        work.notes.push(format!("there is no service `{}` to stop: check its name", unit.name));
     }
     Ok(work)
 }
@@ -154,19 +143,14 @@ fn target_state(context: &VerbContext<'_>, unit: &Service<'_>) -> PlanResult<Ser
 fn state_for_reload(context: &VerbContext<'_>, unit: &Service<'_>) -> PlanResult<ServiceState> {
     let found = context.facts.services.get(&unit.name);
     if !runtime::can_reload(context, unit) {
-        let why = format!(
-            "`{}` on `{}` can't be reloaded",
-            unit.name, context.call.host
-        );
+        let why = format!("`{}` on `{}` can't be reloaded", unit.name, context.call.host);
         return refuse(why, "write `restarted`");
     }
     let is_needed = context.changed || context.call.text("if")?.is_none();
-    Ok(
-        match is_needed && found.is_none_or(ServiceFacts::is_running) {
-            true => ServiceState::Reloaded,
-            false => ServiceState::Running,
-        },
-    )
+    Ok(match is_needed && found.is_none_or(ServiceFacts::is_running) {
+        true => ServiceState::Reloaded,
+        false => ServiceState::Running,
+    })
 }
 
 /// Whether the member runs with other settings than those in its environment file.

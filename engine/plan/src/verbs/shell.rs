@@ -39,20 +39,18 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let change = match (&creates, exists) {
         _ if read_only => Change::Reads,
         (Some(path), Some(true)) => unchanged(format!("{path} exists")),
-        _ if script.late.if_changed && is_declared => Change::Unknown {
-            why: "runs only if an earlier line changes something".to_owned(),
-        },
+        _ if script.late.if_changed && is_declared => {
+            Change::Unknown { why: "runs only if an earlier line changes something".to_owned() }
+        }
         (Some(path), Some(false)) => changes(format!("creates {path}")),
         (Some(path), None)
             if context.observed.facts(call.host).is_none() || call.host.is_here() =>
         {
-            Change::Unknown {
-                why: format!("runs unless {path} exists"),
-            }
+            Change::Unknown { why: format!("runs unless {path} exists") }
         }
-        _ if script.check.is_some() => Change::Unknown {
-            why: "runs unless its check succeeds".to_owned(),
-        },
+        _ if script.check.is_some() => {
+            Change::Unknown { why: "runs unless its check succeeds".to_owned() }
+        }
         _ if call.arguments.contains_key("leaves") => Change::Unknown {
             why: if is_conditional {
                 "runs because an earlier line changes something"
@@ -65,14 +63,8 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     };
     script.late.is_message = call.arguments.contains_key(MESSAGE);
     let shown = as_written(&script.text, &script.env, &script.late.inputs);
-    let first_line = shown
-        .lines()
-        .map(str::trim)
-        .find(|line| !line.is_empty())
-        .unwrap_or_default();
-    let message = first_line
-        .strip_prefix(PRINT_COMMAND)
-        .filter(|_| script.late.is_message);
+    let first_line = shown.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
+    let message = first_line.strip_prefix(PRINT_COMMAND).filter(|_| script.late.is_message);
     Ok(vec![ActionDraft {
         summary: match message {
             Some(text) => format!("print {}", quoted(text.trim_matches('\''))),

@@ -20,10 +20,7 @@ use crate::error::{PlanErrorKind, PlanResult};
 use crate::walk::recovers_through;
 
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
-    Ok(ProbeRequest {
-        v2_store: Some(V2Query::of(call.member()?)),
-        ..ProbeRequest::default()
-    })
+    Ok(ProbeRequest { v2_store: Some(V2Query::of(call.member()?)), ..ProbeRequest::default() })
 }
 
 pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
@@ -42,19 +39,14 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     };
     let size = data.as_ref().map(|data| units::bytes(data.database.size));
     let size = size.map_or_else(|| "snapshot".to_owned(), |size| format!("about {size}"));
-    let is_complete = data
-        .as_ref()
-        .is_some_and(|data| data.is_serving && data.has_applied_all());
+    let is_complete = data.as_ref().is_some_and(|data| data.is_serving && data.has_applied_all());
     let from_disk = may_read_disk && !is_complete;
     let etcd = context.facts.tool("etcd").filter(|_| from_disk);
     let onto = etcd.and(data).and_then(|data| data.base);
     let source = describe_source(spec, etcd.is_some(), onto.as_ref());
     let pending = PendingBackup::parse(Path::new(&dest));
     let (secrets, missing) = pending.and_then(|_| secrets::sources(context)).unzip();
-    let with = secrets
-        .as_ref()
-        .map(|found| secrets::describe(context, found))
-        .unwrap_or_default();
+    let with = secrets.as_ref().map(|found| secrets::describe(context, found)).unwrap_or_default();
     let purpose = purpose_of(context.line, call.run.checked);
     let (faults, mut notes) =
         faults_and_notes(context, purpose.is_routine(), missing.unwrap_or_default());
@@ -67,18 +59,12 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     let may_cure = purpose == BackupPurpose::Precaution && is_in_outage(context);
     let is_held = pending.is_some() && (may_cure || is_held(context, "dest"));
     let (place, change) = match pending {
-        Some(_) if is_held => (
-            "in a private file".to_owned(),
-            format!("absent -> {size}{with}"),
-        ),
+        Some(_) if is_held => ("in a private file".to_owned(), format!("absent -> {size}{with}")),
         Some(of_run) => (
             format!("as a new backup in {}", of_run.store.display()),
             format!("absent -> {size}, compressed{with}"),
         ),
-        None => (
-            format!("to {dest}"),
-            format!("absent -> {size}, and {dest}.json next to it"),
-        ),
+        None => (format!("to {dest}"), format!("absent -> {size}, and {dest}.json next to it")),
     };
     // A run may be rolled back because the member's disk is failing, so its snapshot is kept.
     let undo = is_held.then(|| Action::StoreBackup { dest: dest.clone() });
@@ -102,8 +88,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     require_one_cluster(context, &mut work);
     if from_disk && etcd.is_none() {
         let (members, tools) = (vec![spec.host.clone()], vec!["etcd".to_owned()]);
-        work.requires
-            .extend(context.failing([Guard::ToolsPresent { members, tools }]));
+        work.requires.extend(context.failing([Guard::ToolsPresent { members, tools }]));
     }
     work.notes.extend(corrupt_log_note(context, spec));
     Ok(work)
@@ -111,10 +96,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
 
 fn corrupt_log_note(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<String> {
     let damage = context.view.log_damage(context.call.host)?;
-    Some(format!(
-        "the WAL of {} is corrupt, so its last writes may be lost: {damage}",
-        spec.name
-    ))
+    Some(format!("the WAL of {} is corrupt, so its last writes may be lost: {damage}", spec.name))
 }
 
 /// What fails the run once the backup is saved, and what the plan says. A safety backup has no such
@@ -166,10 +148,7 @@ fn describe_source(spec: &MemberSpec, is_from_disk: bool, onto: Option<&ReplayBa
         Some(base @ ReplayBase::Salvage { .. }) => format!("{name}, from {base},"),
         Some(base) => format!("the WAL of {name}, applied to {base},"),
         None if is_from_disk => {
-            format!(
-                "{} of {name}",
-                spec.data_copy.as_deref().unwrap_or("the disk")
-            )
+            format!("{} of {name}", spec.data_copy.as_deref().unwrap_or("the disk"))
         }
         None => name.clone(),
     }
@@ -181,9 +160,8 @@ fn require_one_cluster(context: &VerbContext<'_>, work: &mut Work) {
     for host in context.observed.cluster.default_instances() {
         if host != context.call.host {
             cluster.members.remove(host);
-            work.details.push(format!(
-                "{host} runs an empty etcd of its own, which isn't backed up"
-            ));
+            work.details
+                .push(format!("{host} runs an empty etcd of its own, which isn't backed up"));
         }
     }
     if cluster.is_split() {
@@ -194,10 +172,7 @@ fn require_one_cluster(context: &VerbContext<'_>, work: &mut Work) {
 fn check_destination(context: &VerbContext<'_>, dest: &str) -> PlanResult<()> {
     if context.step_hosts.len() > 1 {
         return refuse(
-            format!(
-                "{} members would write the same file",
-                context.step_hosts.len()
-            ),
+            format!("{} members would write the same file", context.step_hosts.len()),
             "for a snapshot of each member, loop over them: `for m in members { step \"Save {m.name}\" on m { save-snapshot to \"{m.name}.db\" } }`, or save to a `backup` that is `new`. One snapshot has all of the cluster's keys, so `on best(members)` is usually enough",
         );
     }
@@ -217,10 +192,7 @@ fn check_destination(context: &VerbContext<'_>, dest: &str) -> PlanResult<()> {
         );
     }
     if context.call.run.files.exists(dest) {
-        return Err(PlanErrorKind::WouldOverwrite {
-            path: dest.to_owned(),
-        }
-        .into());
+        return Err(PlanErrorKind::WouldOverwrite { path: dest.to_owned() }.into());
     }
     Ok(())
 }

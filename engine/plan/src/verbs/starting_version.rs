@@ -43,13 +43,9 @@ pub(crate) fn needs_after(run: RunContext<'_>, view: &View) -> Needs {
         return needs;
     };
     let may_cross = |spec: &MemberSpec| {
-        let available = view
-            .facts(&spec.host)
-            .map(|facts| joining_version::available(spec, facts, run.files));
-        available
-            .into_iter()
-            .flatten()
-            .any(|version| drops_v2(cluster, version))
+        let available =
+            view.facts(&spec.host).map(|facts| joining_version::available(spec, facts, run.files));
+        available.into_iter().flatten().any(|version| drops_v2(cluster, version))
     };
     let adds_members = walk::adds_members(run.checked);
     let upgrades = walk::installs_version(run.checked) && !checks_upgrade(run.checked);
@@ -57,11 +53,7 @@ pub(crate) fn needs_after(run: RunContext<'_>, view: &View) -> Needs {
         return needs;
     }
 
-    for spec in view
-        .specs
-        .values()
-        .filter(|spec| spec.platform().has_own_host())
-    {
+    for spec in view.specs.values().filter(|spec| spec.platform().has_own_host()) {
         let request = needs.hosts.entry(spec.host.clone()).or_default();
         request.v2_store = Some(V2Query::of(spec));
         request.data_dirs = spec.data_dirs();
@@ -89,9 +81,9 @@ pub(super) fn check(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<
     };
     match fault.or_else(|| crashing_peer(context, spec, version)) {
         // The command may install another etcd, or convert the data.
-        Some(Fault { why, .. }) if context.follows_program => notes.push(format!(
-            "unless an earlier shell command prevents it, {why}"
-        )),
+        Some(Fault { why, .. }) if context.follows_program => {
+            notes.push(format!("unless an earlier shell command prevents it, {why}"))
+        }
         Some(Fault { why, help }) => return refuse(why, help),
         None => {}
     }
@@ -109,9 +101,7 @@ pub(super) fn note_on_install(
         return None;
     }
     let Fault { why, help } = newer_data(context, spec, version)?;
-    Some(format!(
-        "{why}, so that member won't survive its next restart; {help}"
-    ))
+    Some(format!("{why}, so that member won't survive its next restart; {help}"))
 }
 
 fn installed(spec: &MemberSpec, view: &View) -> Option<Version> {
@@ -158,17 +148,12 @@ fn fault_of_join(
         return None;
     }
     let observed = context.observed;
-    let staying = observed
-        .cluster
-        .serving()
-        .filter(|(other, _)| context.view.is_led(other));
+    let staying = observed.cluster.serving().filter(|(other, _)| context.view.is_led(other));
     for (other, status) in staying {
         if let Some(why) = v2_keys(observed, other, notes) {
             return Some(fault(why, ""));
         }
-        let stored = observed
-            .stored_data(other)
-            .filter(|stored| stored.sound_database().is_some());
+        let stored = observed.stored_data(other).filter(|stored| stored.sound_database().is_some());
         let Some(stored) = stored else {
             notes.push(format!("it wasn't checked whether the database of `{other}` has an outdated member list, which etcd {version} would use"));
             continue;
@@ -199,9 +184,8 @@ fn fault_of_restart(
     notes: &mut Vec<String>,
 ) -> Option<Fault> {
     let host = &spec.host;
-    let status = [context.view, context.at_start]
-        .into_iter()
-        .find_map(|view| view.cluster.status(host));
+    let status =
+        [context.view, context.at_start].into_iter().find_map(|view| view.cluster.status(host));
     let ran = status.and_then(|status| Version::parse(&status.version));
     let before = ran.or_else(|| installed(spec, context.at_start))?;
     if version == before || !keeps_data(context, spec) {
@@ -241,36 +225,23 @@ fn crashing_peer(context: &VerbContext<'_>, spec: &MemberSpec, version: Version)
         Version::parse(&status.version).is_some_and(|theirs| theirs.series() <= (3, 4))
     })?;
     Some(Fault {
-        why: format!(
-            "etcd {version} on `{}` would crash the etcd 3.4 on `{other}`",
-            spec.host
-        ),
+        why: format!("etcd {version} on `{}` would crash the etcd 3.4 on `{other}`", spec.host),
         help: "upgrade all members to 3.5 first".to_owned(),
     })
 }
 
 /// `snapshot-fits` judges data that the run has restored.
 fn keeps_data(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
-    context
-        .facts
-        .data_dirs
-        .get(&spec.data_dir)
-        .is_some_and(|dir| {
-            dir.has_member
-                && dir
-                    .origin
-                    .as_ref()
-                    .is_none_or(|origin| origin.run != context.call.run.id)
-        })
+    context.facts.data_dirs.get(&spec.data_dir).is_some_and(|dir| {
+        dir.has_member && dir.origin.as_ref().is_none_or(|origin| origin.run != context.call.run.id)
+    })
 }
 
 /// etcd refuses data of a later minor version, unless a downgrade has converted it.
 fn newer_data(context: &VerbContext<'_>, spec: &MemberSpec, version: Version) -> Option<Fault> {
     let in_view = |view: &View| {
-        let versions = view
-            .cluster
-            .serving()
-            .filter_map(|(_, status)| view.cluster.data_version(status));
+        let versions =
+            view.cluster.serving().filter_map(|(_, status)| view.cluster.data_version(status));
         versions.min()
     };
     // Members that the run has stopped no longer show whether it has converted their data, or
@@ -297,12 +268,7 @@ fn upgrade_notes(
     let obstacles = upgrade_obstacles(std::slice::from_ref(&spec.host), from, to, context.view);
     obstacles
         .iter()
-        .map(|verdict| {
-            format!(
-                "an upgrade to etcd {to} would be refused: {}",
-                verdict.headline()
-            )
-        })
+        .map(|verdict| format!("an upgrade to etcd {to} would be refused: {}", verdict.headline()))
         .collect()
 }
 
@@ -320,21 +286,13 @@ fn removed_flag(
         .filter(|(flag, setting)| flags::removal(flag, &setting.value, from, to).is_some());
     removed.find_map(|(flag, _)| {
         let has_flag = |path: &&String| {
-            let text = context
-                .facts
-                .files
-                .get(*path)
-                .and_then(|file| file.content.as_deref());
-            let mut lines = text
-                .unwrap_or_default()
-                .lines()
-                .filter(|line| !line.trim_start().starts_with('#'));
+            let text = context.facts.files.get(*path).and_then(|file| file.content.as_deref());
+            let mut lines =
+                text.unwrap_or_default().lines().filter(|line| !line.trim_start().starts_with('#'));
             lines.any(|line| line.contains(&format!("--{flag}")))
         };
         let path = next.launch_files.iter().find(has_flag)?;
-        Some(format!(
-            "that version doesn't accept `--{flag}`, which {path} passes"
-        ))
+        Some(format!("that version doesn't accept `--{flag}`, which {path} passes"))
     })
 }
 
@@ -351,11 +309,7 @@ fn v2_keys(view: &View, host: &HostName, notes: &mut Vec<String>) -> Option<Stri
 /// fall behind (etcd-io/etcd#19557). `before` is the real list before the run, and `now` at the join.
 fn outdated_entry(stored: &StoredData, before: &[Member], now: &[Member]) -> Option<String> {
     // As long as the WAL is complete, a new member replays it, and gets no database.
-    if stored
-        .log
-        .as_ref()
-        .is_some_and(|log| log.base_index == 0 && log.snapshot_index == 0)
-    {
+    if stored.log.as_ref().is_some_and(|log| log.base_index == 0 && log.snapshot_index == 0) {
         return None;
     }
     let database = stored.sound_database()?;
@@ -390,20 +344,8 @@ mod tests {
     fn only_entries_that_reach_the_new_member_are_outdated() {
         for (database, snapshot_index, before, now, expected) in [
             ("abc", 9, "abc", "ab", None),
-            (
-                "aBc",
-                9,
-                "abc",
-                "ab",
-                Some("still has the voter `b` as a learner"),
-            ),
-            (
-                "abcd",
-                9,
-                "abc",
-                "ab",
-                Some("still has the removed member `d`"),
-            ),
+            ("aBc", 9, "abc", "ab", Some("still has the voter `b` as a learner")),
+            ("abcd", 9, "abc", "ab", Some("still has the removed member `d`")),
             ("abC", 9, "abc", "ab", None),
             ("aBc", 0, "abc", "ab", None),
         ] {
@@ -416,10 +358,7 @@ mod tests {
                         .collect(),
                     ..StoredDatabase::default()
                 })),
-                log: Some(StoredLog {
-                    snapshot_index,
-                    ..StoredLog::default()
-                }),
+                log: Some(StoredLog { snapshot_index, ..StoredLog::default() }),
                 ..StoredData::default()
             };
             let found = outdated_entry(&stored, &list(before), &list(now));

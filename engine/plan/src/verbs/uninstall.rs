@@ -27,36 +27,23 @@ fn programs(spec: &MemberSpec) -> Vec<String> {
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let spec = call.member()?;
     let paths = own_files(spec).into_iter().chain(programs(spec));
-    Ok(ProbeRequest {
-        files: paths.map(digest_only).collect(),
-        ..ProbeRequest::default()
-    })
+    Ok(ProbeRequest { files: paths.map(digest_only).collect(), ..ProbeRequest::default() })
 }
 
 pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
     let installation = context.installation(spec);
-    if installation
-        .service()
-        .is_some_and(|service| service.is_running())
-    {
+    if installation.service().is_some_and(|service| service.is_running()) {
         return refuse(
             format!("etcd still runs on `{}`", spec.host),
             "write `service etcd stopped disabled` before this line",
         );
     }
     if !installation.settings.is_ours() {
-        return Ok(Work::left_undone(
-            "another tool installed etcd, so its files stay".to_owned(),
-        ));
+        return Ok(Work::left_undone("another tool installed etcd, so its files stay".to_owned()));
     }
-    let found = |path: &String| {
-        context
-            .facts
-            .files
-            .get(path)
-            .filter(|file| file.kind == FileKind::File)
-    };
+    let found =
+        |path: &String| context.facts.files.get(path).filter(|file| file.kind == FileKind::File);
     let mut paths = own_files(spec);
     paths.retain(|path| found(path).is_some_and(|file| file.ours));
     let mut work = Work::default();
@@ -74,11 +61,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         };
         work.notes.push(note.to_owned());
     } else {
-        paths.extend(
-            programs(spec)
-                .into_iter()
-                .filter(|path| found(path).is_some()),
-        );
+        paths.extend(programs(spec).into_iter().filter(|path| found(path).is_some()));
     }
     for path in paths {
         work.append(file::remove_file(context, &path)?);

@@ -43,19 +43,14 @@ pub(super) fn check(context: &VerbContext<'_>) -> PlanResult<Work> {
     let series = |version: &str| Version::parse(version).map(Version::series);
     let running = status(context, &spec.host).and_then(|status| series(&status.version));
     if running >= Some(WITHOUT_V2) || series(&to) < Some(WITHOUT_V2) {
-        return Ok(Work::skipped(format!(
-            "there is nothing to check before etcd {to}"
-        )));
+        return Ok(Work::skipped(format!("there is nothing to check before etcd {to}")));
     }
     let (find_tool, mut env) = match v2_checker(context, spec)? {
         LaterTool::Path(path) => (String::new(), vec![("TOOL".to_owned(), path)]),
         LaterTool::Found { script, env } => (script, env),
     };
     env.push(("DATA_DIR".to_owned(), spec.data_dir.clone()));
-    env.push((
-        "WAL_DIR".to_owned(),
-        spec.wal_dir.clone().unwrap_or_default(),
-    ));
+    env.push(("WAL_DIR".to_owned(), spec.wal_dir.clone().unwrap_or_default()));
     Ok(vec![ActionDraft {
         summary: format!("check that etcd {to} can start with the member's data"),
         action: Action::Shell {
@@ -99,10 +94,7 @@ fn v2_checker(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<LaterT
     let can_check = |version: Version| version >= CHECKS_V2 && version.series() < WITHOUT_V2;
     match &context.facts.binaries.etcdutl_version {
         Some(version) if !Version::parse(version).is_some_and(can_check) => refuse(
-            format!(
-                "`{}` on `{host}` is version {version}, but {needed}",
-                tool.path
-            ),
+            format!("`{}` on `{host}` is version {version}, but {needed}", tool.path),
             "put the etcdutl from a release archive of 3.5 there until the members run 3.6",
         ),
         _ => Ok(LaterTool::Path(tool.path.clone())),
@@ -113,13 +105,8 @@ pub(super) fn enable_downgrade(context: &VerbContext<'_>) -> PlanResult<Work> {
     let version = context.call.required_text("version")?;
     let wanted = Version::parse(&version).map(Version::series);
     let serving = context.view.cluster.serving();
-    let storage = serving.map(|(_, status)| {
-        context
-            .view
-            .cluster
-            .data_version(status)
-            .map(Version::series)
-    });
+    let storage =
+        serving.map(|(_, status)| context.view.cluster.data_version(status).map(Version::series));
     let planned = if storage.max().flatten() <= wanted {
         unchanged(format!("etcd {version} can read the data"))
     } else {
@@ -131,11 +118,7 @@ pub(super) fn enable_downgrade(context: &VerbContext<'_>) -> PlanResult<Work> {
     };
     let summary = format!("enable the downgrade to {version}");
     let change = ClusterChange::EnableDowngrade { version };
-    Ok(vec![ActionDraft {
-        undo,
-        ..draft(context, change, &[], planned, summary)
-    }]
-    .into())
+    Ok(vec![ActionDraft { undo, ..draft(context, change, &[], planned, summary) }].into())
 }
 
 pub(super) fn cancel_downgrade(context: &VerbContext<'_>) -> PlanResult<Work> {
@@ -145,23 +128,13 @@ pub(super) fn cancel_downgrade(context: &VerbContext<'_>) -> PlanResult<Work> {
         .serving()
         .filter_map(|(_, status)| Version::parse(&status.version));
     if versions.any(|version| version.series() < (3, 5)) {
-        return Ok(Work::skipped(
-            "a cluster at etcd 3.4 has no downgrade to end".to_owned(),
-        ));
+        return Ok(Work::skipped("a cluster at etcd 3.4 has no downgrade to end".to_owned()));
     }
     Ok(vec![cancellation(context)].into())
 }
 
 fn cancellation(context: &VerbContext<'_>) -> ActionDraft {
-    let planned = Change::Unknown {
-        why: "etcd may have ended it itself by then".to_owned(),
-    };
+    let planned = Change::Unknown { why: "etcd may have ended it itself by then".to_owned() };
     let summary = "end the downgrade".to_owned();
-    draft(
-        context,
-        ClusterChange::CancelDowngrade,
-        &[],
-        planned,
-        summary,
-    )
+    draft(context, ClusterChange::CancelDowngrade, &[], planned, summary)
 }

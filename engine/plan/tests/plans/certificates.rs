@@ -50,29 +50,19 @@ fn running_with_certificates(dir: &Path, needs: &Needs, at: i64) -> View {
         };
         facts.files.remove(&spec.pki_file("ca.key"));
         for name in ["ca.crt", "server.crt", "server.key", "peer.crt", "peer.key"] {
-            let own = if name == "ca.crt" {
-                String::new()
-            } else {
-                format!("{}/", spec.name)
-            };
+            let own = if name == "ca.crt" { String::new() } else { format!("{}/", spec.name) };
             let content = std::fs::read(dir.join(format!("pki/{own}{name}"))).unwrap();
             let key = name.ends_with(".key");
             let found = FileFacts {
                 kind: FileKind::File,
                 mode: if key { 0o600 } else { 0o644 },
-                owner: if key {
-                    spec.user.clone()
-                } else {
-                    "root".to_owned()
-                },
+                owner: if key { spec.user.clone() } else { "root".to_owned() },
                 size: content.len() as u64,
                 sha256: Some(hex::encode(Sha256::digest(&content))),
                 ours: true,
                 ..FileFacts::default()
             };
-            facts
-                .files
-                .insert(format!("{}/{name}", spec.pki_dir), found);
+            facts.files.insert(format!("{}/{name}", spec.pki_dir), found);
         }
         if let Some(MemberProbe::Serving(status)) = view.cluster.members.get_mut(host) {
             status.certificate_serial = Some("0a".to_owned());
@@ -96,17 +86,10 @@ fn outline_host(plan: &Plan, host: &str) -> Vec<String> {
                 Action::Upload { dest, .. } => {
                     dest.rsplit('/').next().unwrap_or_default().to_owned()
                 }
-                Action::Service {
-                    state: ServiceState::Restarted,
-                    ..
-                } => "restart".to_owned(),
+                Action::Service { state: ServiceState::Restarted, .. } => "restart".to_owned(),
                 other => format!("{other:?}"),
             };
-            out.push(format!(
-                "{} {}{what}",
-                step.number,
-                if idle { "=" } else { "*" }
-            ));
+            out.push(format!("{} {}{what}", step.number, if idle { "=" } else { "*" }));
         }
     }
     out
@@ -129,20 +112,9 @@ fn renews_expiring_certificates_without_a_restart() {
     let observe = |needs: &Needs| running_with_certificates(dir.path(), needs, at);
     let plan = plan_shipped("rotate-certs", &inventory, "r1", &[], observe).unwrap();
     assert_guards_hold(&plan);
-    let files = [
-        "3 *server.crt",
-        "3 *server.key",
-        "3 *peer.crt",
-        "3 *peer.key",
-    ];
-    assert_eq!(
-        outline_host(&plan, "etcd1"),
-        [&["1 *issue", "3 =ca.crt"][..], &files[..]].concat()
-    );
-    assert_eq!(
-        outline_host(&plan, "etcd2"),
-        [&["3 =ca.crt"][..], &files[..]].concat()
-    );
+    let files = ["3 *server.crt", "3 *server.key", "3 *peer.crt", "3 *peer.key"];
+    assert_eq!(outline_host(&plan, "etcd1"), [&["1 *issue", "3 =ca.crt"][..], &files[..]].concat());
+    assert_eq!(outline_host(&plan, "etcd2"), [&["3 =ca.crt"][..], &files[..]].concat());
     // Both the hosts and this machine keep the old files.
     let work = plan.steps().flat_map(|s| &s.work).flat_map(|w| &w.actions);
     for action in work {
@@ -156,14 +128,8 @@ fn renews_expiring_certificates_without_a_restart() {
     }
 
     // With a shorter limit, there is nothing to do; with `force`, everything is renewed.
-    let with_short_limit = plan_shipped(
-        "rotate-certs",
-        &inventory,
-        "r2",
-        &[("within", "10d")],
-        observe,
-    )
-    .unwrap();
+    let with_short_limit =
+        plan_shipped("rotate-certs", &inventory, "r2", &[("within", "10d")], observe).unwrap();
     assert!(with_short_limit.converged.is_some() && with_short_limit.items.is_empty());
     let arguments = [("within", "10d"), ("force", "true")];
     let forced = plan_shipped("rotate-certs", &inventory, "r3", &arguments, observe).unwrap();
@@ -202,13 +168,7 @@ fn replaces_expired_certificates_in_parallel() {
     };
     let plan = plan_shipped("rotate-certs", &inventory, "r1", &[], observe).unwrap();
     assert_guards_hold(&plan);
-    let files = [
-        "4 =ca.crt",
-        "4 *server.crt",
-        "4 *server.key",
-        "4 *peer.crt",
-        "4 *peer.key",
-    ];
+    let files = ["4 =ca.crt", "4 *server.crt", "4 *server.key", "4 *peer.crt", "4 *peer.key"];
     let of = |host: &str| {
         let service = |action: &String| !action.contains("Service");
         let mut found = outline_host(&plan, host);
@@ -260,10 +220,7 @@ fn plans_the_whole_ca_rotation() {
         [Action::ReinstateCertificates { files, .. }] => files.clone(),
         other => panic!("{other:?}"),
     };
-    assert_eq!(
-        names(&undone(Rotation::Add)),
-        ["ca.crt", "ca.next.key", "ca.former.crt"]
-    );
+    assert_eq!(names(&undone(Rotation::Add)), ["ca.crt", "ca.next.key", "ca.former.crt"]);
     assert_eq!(names(&undone(Rotation::Switch)), ["ca.key"]);
     // Planning writes nothing.
     assert!(!dir.path().join("pki.r1").exists() && !dir.path().join("pki/ca.next.key").exists());
@@ -283,9 +240,7 @@ fn rotation_with_api_server(flags: &[(&str, &str)]) -> Result<Plan, Vec<PlanErro
         let mut view = running_with_certificates(dir.path(), needs, view::NOW);
         let host = view.hosts.get_mut(&HostName::new("etcd1")).unwrap();
         let facts = host.as_mut().unwrap();
-        let files = flags
-            .iter()
-            .map(|(flag, path)| ((*flag).to_owned(), (*path).to_owned()));
+        let files = flags.iter().map(|(flag, path)| ((*flag).to_owned(), (*path).to_owned()));
         facts.api_server = Some(EtcdServers {
             earlier_files: Vec::new(),
             source: "kube-apiserver.service".to_owned(),
@@ -348,18 +303,9 @@ fn an_api_server_trusts_the_new_ca_before_it_gets_a_new_certificate() {
 #[test]
 fn a_ca_is_not_replaced_if_that_would_break_an_api_server() {
     let cases = [
-        (
-            ("client-ca-file", "/k8s/ca.pem"),
-            "the API server's `--client-ca-file` uses it, too",
-        ),
-        (
-            ("tls-cert-file", "/k8s/api.pem"),
-            "the API server's `--tls-cert-file` uses it, too",
-        ),
-        (
-            ("client-ca-file", "/etc/etcd/pki/ca.crt"),
-            "isn't only for etcd",
-        ),
+        (("client-ca-file", "/k8s/ca.pem"), "the API server's `--client-ca-file` uses it, too"),
+        (("tls-cert-file", "/k8s/api.pem"), "the API server's `--tls-cert-file` uses it, too"),
+        (("client-ca-file", "/etc/etcd/pki/ca.crt"), "isn't only for etcd"),
         (("etcd-cafile", "/only/in/the/pod"), "can't find the files"),
     ];
     for (flag, expected) in cases {
@@ -383,10 +329,5 @@ fn the_ca_of_another_cluster_is_not_rotated_into_this_one() {
         view
     };
     let errors = plan_shipped("rotate-ca", &inventory, "r1", &[], observe).unwrap_err();
-    assert!(
-        errors[0]
-            .to_string()
-            .contains("issued the certificates of `etcd2`"),
-        "{errors:?}"
-    );
+    assert!(errors[0].to_string().contains("issued the certificates of `etcd2`"), "{errors:?}");
 }

@@ -25,19 +25,11 @@ struct Runbook {
 
 impl Runbook {
     fn of(lines: &'static str) -> Self {
-        Self {
-            lines,
-            ..Self::default()
-        }
+        Self { lines, ..Self::default() }
     }
 
     fn arguments(&self) -> BTreeMap<String, Json> {
-        self.arguments
-            .as_object()
-            .cloned()
-            .into_iter()
-            .flatten()
-            .collect()
+        self.arguments.as_object().cloned().into_iter().flatten().collect()
     }
 
     fn plan(&self) -> Result<Plan, String> {
@@ -45,9 +37,7 @@ impl Runbook {
     }
 
     fn plan_in(&self, observe: impl FnOnce(&Needs) -> View) -> Result<Plan, String> {
-        let Self {
-            lines, procedures, ..
-        } = self;
+        let Self { lines, procedures, .. } = self;
         let text = format!(
             "runbook own {{\nabout \"x\"\nedition 1\ntarget members = group(etcd)\n{lines}\n}}\n{procedures}"
         );
@@ -64,9 +54,7 @@ impl Runbook {
             files: &MemoryFiles(BTreeMap::new()),
             now: view::NOW,
         };
-        plan_request(&request, observe)
-            .map(|(plan, _)| plan)
-            .map_err(|all| errors(&all))
+        plan_request(&request, observe).map(|(plan, _)| plan).map_err(|all| errors(&all))
     }
 }
 
@@ -74,10 +62,7 @@ impl Runbook {
 fn values(plan: &Plan) -> Vec<String> {
     let of_action = |action: &Action| match action {
         Action::Shell { env, late, .. } => {
-            let secrets = late
-                .secrets
-                .iter()
-                .map(|secret| secret.text.as_ref().unwrap().expose());
+            let secrets = late.secrets.iter().map(|secret| secret.text.as_ref().unwrap().expose());
             Some(
                 env.iter()
                     .map(|(_, value)| value.as_str())
@@ -86,16 +71,13 @@ fn values(plan: &Plan) -> Vec<String> {
                     .join(" "),
             )
         }
-        Action::WriteFile {
-            content: FileContent::Secret(file),
-            ..
-        } => Some(file.text.as_ref().unwrap().expose().to_owned()),
+        Action::WriteFile { content: FileContent::Secret(file), .. } => {
+            Some(file.text.as_ref().unwrap().expose().to_owned())
+        }
         Action::WriteFile { content, .. } => content.text().map(str::to_owned),
         _ => None,
     };
-    plan.actions()
-        .filter_map(|planned| of_action(&planned.action))
-        .collect()
+    plan.actions().filter_map(|planned| of_action(&planned.action)).collect()
 }
 
 #[test]
@@ -106,14 +88,8 @@ fn a_loops_host_has_the_fields_of_its_member() {
         }"#,
     );
     let plan = runbook.plan().unwrap();
-    assert_eq!(
-        values(&plan)[1],
-        "etcd2 https://10.0.0.2:2379 /var/lib/etcd"
-    );
-    assert_eq!(
-        plan.steps().last().unwrap().title,
-        "Ask https://10.0.0.3:2380"
-    );
+    assert_eq!(values(&plan)[1], "etcd2 https://10.0.0.2:2379 /var/lib/etcd");
+    assert_eq!(plan.steps().last().unwrap().title, "Ask https://10.0.0.3:2380");
 }
 
 #[test]
@@ -149,10 +125,7 @@ fn a_limit_skips_rounds_of_steps_but_no_values_in_a_step() {
             }"#,
         )
     };
-    assert_eq!(
-        values(&runbook.plan().unwrap()),
-        ["etcd2 10.0.0.1", "etcd2 10.0.0.3"]
-    );
+    assert_eq!(values(&runbook.plan().unwrap()), ["etcd2 10.0.0.1", "etcd2 10.0.0.3"]);
 }
 
 #[test]
@@ -189,10 +162,7 @@ fn refuses_loops_that_multiply_too_far() {
         )
     };
     let error = runbook.plan().unwrap_err();
-    assert!(
-        error.contains("more than 10000 rounds") && error.contains("for b in all"),
-        "{error}"
-    );
+    assert!(error.contains("more than 10000 rounds") && error.contains("for b in all"), "{error}");
 }
 
 #[test]
@@ -227,14 +197,8 @@ fn each_item_gets_its_own_secret_also_in_a_stored_plan() {
         ..Runbook::default()
     };
     let plan = runbook.plan().unwrap();
-    let expected = [
-        "bob hush-1",
-        "bob:hush-1",
-        "ann hush-2",
-        "ann:hush-2",
-        "robot hush-3",
-        "robot:hush-3",
-    ];
+    let expected =
+        ["bob hush-1", "bob:hush-1", "ann hush-2", "ann:hush-2", "robot hush-3", "robot:hush-3"];
     assert_eq!(values(&plan), expected);
     let stored = serde_json::to_string(&plan).unwrap();
     assert!(!stored.contains("hush"));
@@ -242,19 +206,13 @@ fn each_item_gets_its_own_secret_also_in_a_stored_plan() {
     let mut stored: Plan = serde_json::from_str(&stored).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let inventory = three_members(dir.path());
-    assert_eq!(
-        secrets_at_hand(&stored, &runbook.arguments(), &inventory).len(),
-        3
-    );
+    assert_eq!(secrets_at_hand(&stored, &runbook.arguments(), &inventory).len(), 3);
     supply_secrets(&mut stored, |_| true, &runbook.arguments(), &inventory).unwrap();
     assert_eq!(values(&stored), expected);
     runbook.arguments["passwords"]["ann"] = json!("other");
     let error =
         supply_secrets(&mut stored, |_| true, &runbook.arguments(), &inventory).unwrap_err();
-    assert!(
-        error.to_string().contains("`passwords[ann]` isn't the one"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("`passwords[ann]` isn't the one"), "{error}");
 }
 
 #[test]
@@ -292,18 +250,12 @@ fn a_program_with_if_changed_is_decided_as_early_as_possible() {
     );
     let plan = runbook.plan().unwrap();
     let conditions = plan.steps().map(|step| {
-        step.work[0]
-            .actions
-            .iter()
-            .find_map(|planned| match &planned.action {
-                Action::Shell { script, late, .. } if script == "tell" => Some(late.if_changed),
-                _ => None,
-            })
+        step.work[0].actions.iter().find_map(|planned| match &planned.action {
+            Action::Shell { script, late, .. } if script == "tell" => Some(late.if_changed),
+            _ => None,
+        })
     });
-    assert_eq!(
-        conditions.collect::<Vec<_>>(),
-        [None, Some(false), Some(true)]
-    );
+    assert_eq!(conditions.collect::<Vec<_>>(), [None, Some(false), Some(true)]);
 }
 
 #[test]

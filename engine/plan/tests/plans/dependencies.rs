@@ -34,10 +34,7 @@ fn with_dependencies(facts: &mut HostFacts) {
     if let Some(process) = facts.etcd_processes.first_mut() {
         process.settings = Settings::from_flags(flags, "the unit");
     }
-    let account = Account {
-        groups: Some(vec!["etcd".to_owned()]),
-        ..Account::named("etcd")
-    };
+    let account = Account { groups: Some(vec!["etcd".to_owned()]), ..Account::named("etcd") };
     facts.accounts.insert(ETCD, account);
     let etcd = || ["etcd".to_owned()].into();
     let mut all: [Dependents; 3] = Default::default();
@@ -84,10 +81,7 @@ fn planned_text(text: &str, change: impl FnOnce(&mut View)) -> Result<Plan, Stri
     };
     let observe = |needs: &Needs| {
         let mut view = view::running(needs);
-        view.hosts
-            .values_mut()
-            .flatten()
-            .for_each(with_dependencies);
+        view.hosts.values_mut().flatten().for_each(with_dependencies);
         change(&mut view);
         view
     };
@@ -100,18 +94,13 @@ fn planned_text(text: &str, change: impl FnOnce(&mut View)) -> Result<Plan, Stri
 }
 
 fn with_third_down(view: &mut View) {
-    let down = MemberProbe::Silent {
-        cause: SilentCause::Down,
-        detail: "connection refused".to_owned(),
-    };
+    let down =
+        MemberProbe::Silent { cause: SilentCause::Down, detail: "connection refused".to_owned() };
     view.cluster.members.insert(HostName::new("etcd3"), down);
 }
 
 fn step(line: &str) -> Result<Plan, String> {
-    planned_on(
-        &format!("step \"Change\" on members {{\n{line}\n}}"),
-        |_| (),
-    )
+    planned_on(&format!("step \"Change\" on members {{\n{line}\n}}"), |_| ())
 }
 
 fn reach(plan: &Plan) -> Option<Reach> {
@@ -121,15 +110,9 @@ fn reach(plan: &Plan) -> Option<Reach> {
 #[test]
 fn members_take_turns_if_they_depend_on_the_change() {
     for (line, expected) in [
-        (
-            r#"directory member.pki_dir mode 0750 owner etcd"#,
-            Reach::Affects,
-        ),
+        (r#"directory member.pki_dir mode 0750 owner etcd"#, Reach::Affects),
         (r#"directory "/etc/etcd" mode 0711"#, Reach::Affects),
-        (
-            r#"template "key" to "/etc/etcd/pki/server.key" owner etcd"#,
-            Reach::Affects,
-        ),
+        (r#"template "key" to "/etc/etcd/pki/server.key" owner etcd"#, Reach::Affects),
         ("service tunnel restarted", Reach::Restarts),
         ("service tunnel reloaded", Reach::Affects),
         ("service chrony restarted", Reach::Affects),
@@ -138,10 +121,7 @@ fn members_take_turns_if_they_depend_on_the_change() {
         let step = plan.steps().next().unwrap();
         assert_eq!(reach(&plan), Some(expected), "{line}");
         assert_ne!(step.strategy, Strategy::Parallel, "{line}");
-        assert!(
-            plan.disturbs_member(step, &HostName::new("etcd2")),
-            "{line}"
-        );
+        assert!(plan.disturbs_member(step, &HostName::new("etcd2")), "{line}");
         assert_eq!(plan.promised_voters(), 3, "{line}");
     }
 }
@@ -157,11 +137,7 @@ fn other_changes_stay_parallel() {
     ] {
         let plan = step(line).unwrap_or_else(|refusal| panic!("{line}: {refusal}"));
         assert_eq!(reach(&plan), None, "{line}");
-        assert_eq!(
-            plan.steps().next().unwrap().strategy,
-            Strategy::Parallel,
-            "{line}"
-        );
+        assert_eq!(plan.steps().next().unwrap().strategy, Strategy::Parallel, "{line}");
     }
 }
 
@@ -178,10 +154,7 @@ fn a_path_that_etcd_needs_is_never_taken_away() {
         r#"directory "/etc/etcd/pki" recursive owner root"#,
     ] {
         let refusal = step(line).err().unwrap_or_default();
-        assert!(
-            refusal.starts_with("files-usable(etcd1, etcd2, etcd3)"),
-            "{line}: {refusal}"
-        );
+        assert!(refusal.starts_with("files-usable(etcd1, etcd2, etcd3)"), "{line}: {refusal}");
     }
     step("directory member.pki_dir mode 0750 owner root group etcd").unwrap();
 }
@@ -245,16 +218,8 @@ fn a_round_counts_as_stopping_its_member() {
         other => panic!("{other:?}"),
     };
     let items: Vec<_> = plan.items.iter().map(describe).collect();
-    let first = [
-        "stops etcd1",
-        "nothing-pending(etcd1)",
-        "all-serving(etcd1)",
-        "stops etcd2",
-    ];
-    assert_eq!(
-        (&items[..4], items.len()),
-        (&first.map(str::to_owned)[..], 9)
-    );
+    let first = ["stops etcd1", "nothing-pending(etcd1)", "all-serving(etcd1)", "stops etcd2"];
+    assert_eq!((&items[..4], items.len()), (&first.map(str::to_owned)[..], 9));
 
     let refusal = planned_on(REBOOTS, with_third_down);
     assert!(refusal.unwrap_err().starts_with("quorum-safe"));
@@ -264,11 +229,7 @@ fn a_round_counts_as_stopping_its_member() {
 fn a_round_whose_program_leaves_etcd_waits_for_nothing() {
     let lines = r#"for m in members { step "Tell {m.name}" on here { shell "chat {m.name}" leaves etcd } }"#;
     let plan = planned_on(lines, |_| ()).unwrap();
-    assert!(
-        plan.items
-            .iter()
-            .all(|item| matches!(item, PlanItem::Step(_)))
-    );
+    assert!(plan.items.iter().all(|item| matches!(item, PlanItem::Step(_))));
 }
 
 const GUARD: &str = "require quorum-safe(members)";
@@ -283,10 +244,7 @@ fn local_step(guard: &str, claim: &str) -> String {
 fn a_guarded_local_program_needs_a_spare_member_unless_it_leaves_etcd() {
     for (claim, is_refused) in [("", true), ("leaves etcd", false)] {
         let step = local_step(GUARD, claim);
-        for lines in [
-            format!("for m in members {{\n{step}\n}}"),
-            step.replace(" {m.name}", ""),
-        ] {
+        for lines in [format!("for m in members {{\n{step}\n}}"), step.replace(" {m.name}", "")] {
             planned_on(&lines, |_| ()).unwrap();
             let refusal = planned_on(&lines, with_third_down).err();
             let is_guard = refusal.map(|text| text.starts_with("quorum-safe"));
@@ -297,23 +255,14 @@ fn a_guarded_local_program_needs_a_spare_member_unless_it_leaves_etcd() {
 
 #[test]
 fn a_local_program_has_to_keep_quorum() {
-    for (guard, claim, voters, waits) in [
-        ("", "", 2, true),
-        (GUARD, "", 2, true),
-        (GUARD, "leaves etcd", 3, false),
-    ] {
+    for (guard, claim, voters, waits) in
+        [("", "", 2, true), (GUARD, "", 2, true), (GUARD, "leaves etcd", 3, false)]
+    {
         let step = local_step(guard, claim);
         let lines = format!("for m in members {{\n{step}\n}}");
         let plan = planned_on(&lines, |_| ()).unwrap();
-        let has_wait = plan
-            .items
-            .iter()
-            .any(|item| matches!(item, PlanItem::Ensure(_)));
-        assert_eq!(
-            (plan.promised_voters(), has_wait),
-            (voters, waits),
-            "{step}"
-        );
+        let has_wait = plan.items.iter().any(|item| matches!(item, PlanItem::Ensure(_)));
+        assert_eq!((plan.promised_voters(), has_wait), (voters, waits), "{step}");
     }
 }
 
@@ -364,19 +313,13 @@ fn a_runbook_that_only_works_here_is_watched_with_the_only_cluster() {
 #[test]
 fn an_unguarded_loop_waits_after_each_round() {
     let one = format!("for m in members {{\n{}\n}}", local_step("", ""));
-    let nested = format!(
-        "for n in [1, 2] {{\n{}\n}}",
-        one.replace("Cloud", "Cloud {n}")
-    );
-    for (lines, expected) in [
-        (one, "etcd1 etcd2 etcd3"),
-        (nested, "etcd1 etcd2 etcd3 etcd1 etcd2 etcd3"),
-    ] {
+    let nested = format!("for n in [1, 2] {{\n{}\n}}", one.replace("Cloud", "Cloud {n}"));
+    for (lines, expected) in
+        [(one, "etcd1 etcd2 etcd3"), (nested, "etcd1 etcd2 etcd3 etcd1 etcd2 etcd3")]
+    {
         let plan = planned_on(&lines, |_| ()).unwrap();
         let waits = plan.guards().filter(|guard| guard.begins_optional_wait());
-        let members: Vec<_> = waits
-            .map(|guard| guard.awaited_members()[0].to_string())
-            .collect();
+        let members: Vec<_> = waits.map(|guard| guard.awaited_members()[0].to_string()).collect();
         assert_eq!(members.join(" "), expected);
     }
 }

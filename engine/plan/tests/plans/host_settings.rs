@@ -39,21 +39,14 @@ fn own(spec: &MemberSpec) -> (runbook_model::facts::FileFacts, ServiceFacts, Lau
         files: vec![OWN.to_owned()],
         ..NextStart::default()
     };
-    let service = ServiceFacts {
-        next_start: Some(next_start),
-        ..ServiceFacts::default()
-    };
+    let service = ServiceFacts { next_start: Some(next_start), ..ServiceFacts::default() };
     let mut file = file(text);
     file.ours = true;
     (file, service, Launcher::Unit("etcd".to_owned()))
 }
 
 fn facts<'a>(view: &'a mut View, host: &str) -> &'a mut HostFacts {
-    view.hosts
-        .get_mut(&HostName::new(host))
-        .unwrap()
-        .as_mut()
-        .unwrap()
+    view.hosts.get_mut(&HostName::new(host)).unwrap().as_mut().unwrap()
 }
 
 fn service(facts: &mut HostFacts) -> &mut ServiceFacts {
@@ -74,9 +67,7 @@ fn set(facts: &mut HostFacts, flag: &str, value: Option<&str>) {
         None => next.remove(flag, &texts).unwrap(),
     };
     let next = service(facts).next_start.as_mut().unwrap();
-    changed
-        .iter()
-        .for_each(|new| next.file_changed(&new.path, &new.text));
+    changed.iter().for_each(|new| next.file_changed(&new.path, &new.text));
     facts.etcd_processes[0].settings = next.settings.clone();
     for new in changed {
         let found = facts.files.get_mut(&new.path).unwrap();
@@ -116,23 +107,15 @@ impl Run {
     fn new(runbook: &str, tool: Tool) -> Self {
         let dir = tempfile::tempdir().unwrap();
         issue_certificates(dir.path(), view::NOW);
-        Self {
-            runbook: shipped(runbook),
-            tool,
-            dir,
-            variables: "",
-            inventory: None,
-        }
+        Self { runbook: shipped(runbook), tool, dir, variables: "", inventory: None }
     }
 
     /// The plan after `change`, with the members as they are found on the hosts, or why it is refused.
     fn plan(&self, change: impl Fn(&mut View)) -> Result<Plan, String> {
         let name = self.runbook.name();
         let count = if name == "scale-up" { 4 } else { 3 };
-        let mut inventory = self
-            .inventory
-            .clone()
-            .unwrap_or_else(|| hosts(self.dir.path(), count, self.variables));
+        let mut inventory =
+            self.inventory.clone().unwrap_or_else(|| hosts(self.dir.path(), count, self.variables));
         let (mut arguments, mut overrides) = (BTreeMap::new(), BTreeMap::new());
         match name {
             "restore" => {
@@ -170,11 +153,7 @@ impl Run {
             let (plan, _) = planned.map_err(|found| errors(&found))?;
             let refusals = plan.requires.iter().filter(|guard| guard.refuses());
             let refusals: Vec<_> = refusals.map(|guard| guard.verdict.text()).collect();
-            return if refusals.is_empty() {
-                Ok(plan)
-            } else {
-                Err(refusals.join("\n"))
-            };
+            return if refusals.is_empty() { Ok(plan) } else { Err(refusals.join("\n")) };
         }
     }
 
@@ -197,8 +176,7 @@ impl Run {
 fn actions<'a>(plan: &'a Plan, host: &'a str) -> impl Iterator<Item = &'a Action> {
     let work = plan.steps().flat_map(|step| &step.work);
     let work = work.filter(move |work| work.host.as_str() == host);
-    work.flat_map(|work| &work.actions)
-        .map(|planned| &planned.action)
+    work.flat_map(|work| &work.actions).map(|planned| &planned.action)
 }
 
 /// The settings in the last settings file that the plan writes on a host.
@@ -206,9 +184,7 @@ fn written(plan: &Plan, host: &str) -> Option<Settings> {
     let settings = actions(plan, host).filter_map(|action| match action {
         Action::WriteFile { path, content, .. } if path.ends_with(".yaml") => {
             let format = runbook_etcd::Format::Manifest;
-            runbook_etcd::SettingsFile::new(path, format, content.text()?)
-                .settings()
-                .ok()
+            runbook_etcd::SettingsFile::new(path, format, content.text()?).settings().ok()
         }
         Action::WriteFile { path, content, .. } if !path.ends_with(".service") => {
             Some(Settings::from_environment_file(content.text()?, path))
@@ -234,9 +210,7 @@ fn every_flag() -> BTreeMap<&'static str, &'static str> {
     let is_location = |flag: &str| {
         ["name", "data-dir", "wal-dir"].contains(&flag)
             || flag.starts_with("initial-cluster")
-            || ["client-urls", "peer-urls"]
-                .iter()
-                .any(|end| flag.ends_with(end))
+            || ["client-urls", "peer-urls"].iter().any(|end| flag.ends_with(end))
             || ["cert-file", "key-file", "trusted-ca-file"]
                 .contains(&flag.trim_start_matches("peer-"))
     };
@@ -294,11 +268,7 @@ fn check_every_flag(tool: Tool) {
                 }
             }
         }
-        assert_eq!(
-            refused.contains(&"force-new-cluster"),
-            runbook != "scale-up",
-            "{runbook}"
-        );
+        assert_eq!(refused.contains(&"force-new-cluster"), runbook != "scale-up", "{runbook}");
         assert!(refused.len() < 10, "{runbook}: {refused:?}");
     }
 }
@@ -350,10 +320,7 @@ fn force_new_cluster_is_named_with_its_line() {
     // This run doesn't restart the member, but a reboot would.
     let plan = Run::new("scale-up", kubespray).plan(force("true")).unwrap();
     assert!(plan.warnings.concat().contains("sets `force-new-cluster`"));
-    assert_eq!(
-        written(&plan, "etcd4").unwrap().get("force-new-cluster"),
-        None
-    );
+    assert_eq!(written(&plan, "etcd4").unwrap().get("force-new-cluster"), None);
 }
 
 #[test]
@@ -367,10 +334,7 @@ fn a_next_start_that_is_unknown_is_refused() {
     };
     for runbook in ["rolling-restart", "restore"] {
         let why = Run::new(runbook, kubespray).plan(unloaded).unwrap_err();
-        assert!(
-            why.contains("`etcd2`: /u/etcd.service changed since"),
-            "{why}"
-        );
+        assert!(why.contains("`etcd2`: /u/etcd.service changed since"), "{why}");
         let why = Run::new(runbook, kubeadm).plan(copied).unwrap_err();
         assert!(why.contains("also in /m/etcd.yaml.bak"), "{why}");
     }
@@ -394,17 +358,9 @@ fn secrets_stay_in_their_files_and_out_of_plans() {
             run.variables = "etcd_quota_bytes=4GiB\n";
             let plan = run.plan(plant_markers).unwrap();
             let stored = serde_json::to_string_pretty(&plan).unwrap();
-            assert_eq!(
-                stored.lines().find(|line| line.contains(MARKER)),
-                None,
-                "{runbook}"
-            );
+            assert_eq!(stored.lines().find(|line| line.contains(MARKER)), None, "{runbook}");
             if !["scale-up", "convert"].contains(&runbook) {
-                assert_eq!(
-                    written(&plan, "etcd3").unwrap().get("site"),
-                    Some(MARKER),
-                    "{runbook}"
-                );
+                assert_eq!(written(&plan, "etcd3").unwrap().get("site"), Some(MARKER), "{runbook}");
             }
         }
     }
@@ -448,32 +404,20 @@ fn a_pod_is_not_stopped_for_an_edit_that_no_longer_fits() {
     let plan = run.plan(|view| drop(seen.replace(view.clone()))).unwrap();
     let stored: Plan = serde_json::from_value(serde_json::to_value(plan).unwrap()).unwrap();
     let mut work = stored.steps().flat_map(|step| &step.work);
-    let work = work
-        .find(|work| work.actions.iter().any(|a| a.action.patch().is_some()))
-        .unwrap();
+    let work = work.find(|work| work.actions.iter().any(|a| a.action.patch().is_some())).unwrap();
     let view = seen.into_inner();
     let mut facts = view.facts(&work.host).unwrap().clone();
-    assert_eq!(
-        hazards_of_work(&view, &work.host, facts.clone(), &work.actions),
-        []
-    );
+    assert_eq!(hazards_of_work(&view, &work.host, facts.clone(), &work.actions), []);
     set(&mut facts, "site", Some("new"));
     let hazards = hazards_of_work(&view, &work.host, facts, &work.actions);
-    assert_eq!(
-        hazards[0].what,
-        "etcd.yaml has changed since the plan was made"
-    );
+    assert_eq!(hazards[0].what, "etcd.yaml has changed since the plan was made");
 }
 
 #[test]
 fn unknown_settings_are_named_in_the_plan() {
     let change = |view: &mut View| set(facts(view, "etcd2"), "of-a-newer-etcd", Some("1"));
     let plan = Run::new("rolling-restart", kubespray).plan(change).unwrap();
-    let unknown: Vec<_> = plan
-        .warnings
-        .iter()
-        .filter(|w| w.contains("is unknown"))
-        .collect();
+    let unknown: Vec<_> = plan.warnings.iter().filter(|w| w.contains("is unknown")).collect();
     assert!(
         matches!(unknown[..], [one] if one.contains("`of-a-newer-etcd` (/etc/etcd.env:")),
         "{unknown:?}"
@@ -490,36 +434,22 @@ fn members_that_use_discovery_never_get_a_member_list() {
     };
     for runbook in ["restore", "scale-down", "scale-up"] {
         let plan = Run::new(runbook, kubespray).plan(discovered).unwrap();
-        assert_eq!(
-            written(&plan, "etcd1").unwrap().get("initial-cluster"),
-            None
-        );
+        assert_eq!(written(&plan, "etcd1").unwrap().get("initial-cluster"), None);
         let new = written(&plan, "etcd4");
         assert!(new.is_none_or(|new| new.get("discovery-srv").is_none() && new.is_on("initial-cluster")));
     }
     let why = Run::new("replace", kubespray).plan(discovered).unwrap_err();
-    assert!(
-        why.contains("`etcd3` has `discovery-srv` (/etc/etcd.env:"),
-        "{why}"
-    );
+    assert!(why.contains("`etcd3` has `discovery-srv` (/etc/etcd.env:"), "{why}");
 }
 
 #[test]
 fn new_members_get_what_is_shared_and_obey_what_is_demanded() {
     let change = |view: &mut View| {
         on_all(view, |facts, n| {
-            set(
-                facts,
-                "cipher-suites",
-                Some("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"),
-            );
+            set(facts, "cipher-suites", Some("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"));
             set(facts, "peer-cert-allowed-cn", Some("peers"));
             set(facts, "unsafe-no-fsync", Some("true"));
-            set(
-                facts,
-                "listen-metrics-urls",
-                Some(&format!("http://10.0.0.{n}:2381")),
-            );
+            set(facts, "listen-metrics-urls", Some(&format!("http://10.0.0.{n}:2381")));
         });
     };
     for tool in [kubespray as Tool, own] {
@@ -542,9 +472,7 @@ fn new_members_get_what_is_shared_and_obey_what_is_demanded() {
 fn settings_added_to_our_own_file_are_not_dropped_for_those_of_the_inventory() {
     let mut run = Run::new("restore", own);
     run.variables = "etcd_extra={\"ETCD_MAX_WALS\": \"9\"}\n";
-    let why = run
-        .plan(|view| set(facts(view, "etcd2"), "snapshot-count", Some("5")))
-        .unwrap_err();
+    let why = run.plan(|view| set(facts(view, "etcd2"), "snapshot-count", Some("5"))).unwrap_err();
     assert!(why.contains("ETCD_SNAPSHOT_COUNT"), "{why}");
 }
 
@@ -555,20 +483,13 @@ fn a_restore_keeps_peer_urls() {
         ("http://10.0.0.@:2380", "http://0.0.0.0:2380"),
         ("https://10.9.0.@:2380", "https://10.9.0.@:2380"),
         ("https://peer@.example.test:2380", "https://10.0.0.@:2380"),
-        (
-            "https://10.0.0.@:2380,https://10.9.0.@:2380",
-            "https://0.0.0.0:2380",
-        ),
+        ("https://10.0.0.@:2380,https://10.9.0.@:2380", "https://0.0.0.0:2380"),
     ] {
         for tool in [kubespray as Tool, kubeadm] {
             let of = |urls: &str, n: usize| urls.replace('@', &n.to_string());
             let plan = Run::new("restore", tool).plan(|view| {
                 on_all(view, |facts, n| {
-                    set(
-                        facts,
-                        "initial-advertise-peer-urls",
-                        Some(&of(advertised, n)),
-                    );
+                    set(facts, "initial-advertise-peer-urls", Some(&of(advertised, n)));
                     set(facts, "listen-peer-urls", Some(&of(listen, n)));
                 });
                 stop(view);
@@ -577,28 +498,20 @@ fn a_restore_keeps_peer_urls() {
             assert_eq!(restored_urls(&plan, "etcd2"), of(advertised, 2));
             let after = written(&plan, "etcd2").unwrap();
             assert_eq!(after.value("listen-peer-urls"), of(listen, 2));
-            assert_eq!(
-                after.value("initial-advertise-peer-urls"),
-                of(advertised, 2)
-            );
+            assert_eq!(after.value("initial-advertise-peer-urls"), of(advertised, 2));
         }
     }
 }
 
 #[test]
 fn a_restore_needs_no_data_on_any_host() {
-    for (tool, dir) in [
-        (kubespray as Tool, "/srv/etcd"),
-        (kubeadm, "/var/lib/etcd"),
-        (own, "/var/lib/etcd"),
-    ] {
+    for (tool, dir) in
+        [(kubespray as Tool, "/srv/etcd"), (kubeadm, "/var/lib/etcd"), (own, "/var/lib/etcd")]
+    {
         let plan = Run::new("restore", tool).plan(|view| {
             stop(view);
             on_all(view, |facts, _| {
-                facts
-                    .data_dirs
-                    .values_mut()
-                    .for_each(|dir| *dir = Default::default())
+                facts.data_dirs.values_mut().for_each(|dir| *dir = Default::default())
             });
         });
         let plan = plan.unwrap();
@@ -612,10 +525,7 @@ fn an_undo_does_not_wait_for_a_pod_that_was_crashing() {
     let plan = Run::new("restore", kubeadm).plan(stop).unwrap();
     let step = plan.steps().find(|step| step.title == "Stop etcd").unwrap();
     let undo = &step.work[0].actions[0].undo;
-    assert!(
-        matches!(undo[..], [Action::StaticPod { wait_s: 0, .. }]),
-        "{undo:?}"
-    );
+    assert!(matches!(undo[..], [Action::StaticPod { wait_s: 0, .. }]), "{undo:?}");
 }
 
 #[test]
@@ -629,16 +539,10 @@ fn a_restore_that_could_not_be_checked_is_refused() {
         planned.unwrap_err()
     };
     let why = refusal(|view| view.client_not_after = None);
-    assert!(
-        why.contains("the control node has no client certificate"),
-        "{why}"
-    );
+    assert!(why.contains("the control node has no client certificate"), "{why}");
     let why = refusal(|view| {
         let ends = &mut facts(view, "etcd2").certificate_ends;
-        ends.insert(
-            "/etc/ssl/etcd/ssl/member-node2.pem".to_owned(),
-            view::NOW - 1,
-        );
+        ends.insert("/etc/ssl/etcd/ssl/member-node2.pem".to_owned(), view::NOW - 1);
     });
     assert!(why.contains("`etcd2`") && why.contains("expired"), "{why}");
 }
@@ -649,9 +553,7 @@ fn a_restore_moves_members_to_the_addresses_in_the_inventory() {
         on_all(view, |facts, n| {
             let settings = facts.etcd_processes[0].settings.clone();
             for (flag, setting) in settings.iter().filter(|(flag, _)| flag.ends_with("-urls")) {
-                let old = setting
-                    .value
-                    .replace(&format!("10.0.0.{n}:"), &format!("10.7.0.{n}:"));
+                let old = setting.value.replace(&format!("10.0.0.{n}:"), &format!("10.7.0.{n}:"));
                 set(facts, flag, Some(&old));
             }
             facts.addresses = vec![IpAddr::from([10, 0, 0, u8::try_from(n).unwrap()])];
@@ -662,17 +564,8 @@ fn a_restore_moves_members_to_the_addresses_in_the_inventory() {
         let plan = Run::new("restore", tool).plan(renumbered).unwrap();
         assert_eq!(restored_urls(&plan, "etcd2"), "https://10.0.0.2:2380");
         let after = written(&plan, "etcd2").unwrap();
-        assert!(
-            after
-                .iter()
-                .all(|(_, setting)| !setting.value.contains("10.7.0.")),
-            "{after:?}"
-        );
-        assert!(
-            after
-                .list("listen-client-urls")
-                .any(|url| url == "https://127.0.0.1:2379")
-        );
+        assert!(after.iter().all(|(_, setting)| !setting.value.contains("10.7.0.")), "{after:?}");
+        assert!(after.list("listen-client-urls").any(|url| url == "https://127.0.0.1:2379"));
         assert!(plan.warnings.concat().contains("no longer has 10.7.0.2"));
     }
 }

@@ -50,19 +50,14 @@ fn second_deploy_changes_nothing() {
     let first = plan_shipped("deploy", &inventory, "r1", &[], view::bare).unwrap();
     assert!(first.has_changes());
     // Create the files that the first run creates on this machine.
-    let certificate_request = first
-        .steps()
-        .flat_map(|s| &s.work)
-        .flat_map(|w| &w.actions)
-        .find_map(|a| match &a.action {
-            Action::IssueCertificates {
-                dir,
-                cluster,
-                members,
-                days,
-                ..
-            } => Some((dir, cluster, members, *days)),
-            _ => None,
+    let certificate_request =
+        first.steps().flat_map(|s| &s.work).flat_map(|w| &w.actions).find_map(|a| {
+            match &a.action {
+                Action::IssueCertificates { dir, cluster, members, days, .. } => {
+                    Some((dir, cluster, members, *days))
+                }
+                _ => None,
+            }
         });
     let (pki, cluster, members, days) = certificate_request.expect("the plan issues certificates");
     let pki = PkiSpec {
@@ -119,28 +114,21 @@ fn each_run_has_its_own_cluster_token() {
     let snapshot = [("snapshot", "/srv/backup.db")];
     let token = |run: &str| {
         let plan = plan_shipped("restore", &inventory, run, &snapshot, view::failed).unwrap();
-        let found = plan
-            .steps()
-            .flat_map(|s| &s.work)
-            .flat_map(|w| &w.actions)
-            .find_map(|a| match &a.action {
+        let found = plan.steps().flat_map(|s| &s.work).flat_map(|w| &w.actions).find_map(|a| {
+            match &a.action {
                 Action::RestoreDataDir { token, origin, .. } => {
                     Some((token.clone(), origin.cluster_id.clone()))
                 }
                 _ => None,
-            });
+            }
+        });
         let (token, id) = found.unwrap();
-        let config = plan
-            .steps()
-            .flat_map(|s| &s.work)
-            .flat_map(|w| &w.actions)
-            .find_map(|a| match &a.action {
-                Action::WriteFile {
-                    content: FileContent::Text(text),
-                    ..
-                } => Some(text.clone()),
+        let config = plan.steps().flat_map(|s| &s.work).flat_map(|w| &w.actions).find_map(|a| {
+            match &a.action {
+                Action::WriteFile { content: FileContent::Text(text), .. } => Some(text.clone()),
                 _ => None,
-            });
+            }
+        });
         let line = format!("ETCD_INITIAL_CLUSTER_TOKEN={token}\n");
         assert!(config.unwrap().contains(&line));
         (token, id)
@@ -204,11 +192,7 @@ fn plans_and_errors_contain_no_secrets() {
 /// How many seconds the undo of each member's stop waits.
 fn undo_waits(plan: &Plan) -> Vec<u64> {
     let stop = plan.steps().find(|s| s.title == "Stop etcd").unwrap();
-    let undo = stop
-        .work
-        .iter()
-        .flat_map(|w| &w.actions)
-        .flat_map(|a| &a.undo);
+    let undo = stop.work.iter().flat_map(|w| &w.actions).flat_map(|a| &a.undo);
     undo.filter_map(|action| match action {
         Action::Service { wait_s, .. } => Some(*wait_s),
         _ => None,

@@ -53,17 +53,13 @@ const HOSTS: (&str, &str) = ("hosts.ini", "[etcd]\netcd1\n");
 fn value_in_file(text: &str) -> Option<Json> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text).unwrap();
-    let (given, known) = (
-        [format!("@{}", file.path().display())],
-        Parameters::from([("value".into(), false)]),
-    );
+    let (given, known) =
+        ([format!("@{}", file.path().display())], Parameters::from([("value".into(), false)]));
     let hosts = runbook_inventory::load(
         &[runbook_inventory::InventorySpec::new("etcd1,")],
         &StdFiles::default(),
     );
-    let read = hosts
-        .unwrap()
-        .add_extra_vars(&given, Some(&known), &StdFiles::default());
+    let read = hosts.unwrap().add_extra_vars(&given, Some(&known), &StdFiles::default());
     read.unwrap().parameters.remove("value")
 }
 
@@ -78,11 +74,7 @@ fn literal() -> impl Strategy<Value = (&'static str, String, bool)> {
         of("duration", "[0-9]{1,4}h([0-9]{1,4}m)?([0-9]{1,4}s)?", false),
         of("version", "[0-9]{1,2}[.][0-9]{1,3}([.][0-9]{1,3})?", true),
         of("sha256", "[0-9]{30}[0-9e][0-9]{33}|[0-9a-f]{64}", true),
-        of(
-            "string",
-            "[0-9A-Za-z]([0-9A-Za-z_.:-]{0,9}[0-9A-Za-z])?",
-            true
-        ),
+        of("string", "[0-9A-Za-z]([0-9A-Za-z_.:-]{0,9}[0-9A-Za-z])?", true),
     ]
 }
 
@@ -132,10 +124,7 @@ fn permission_bits_must_be_octal() {
 
 #[test]
 fn numbers_keep_their_digits() {
-    let hosts = (
-        "hosts.json",
-        "{\"etcd\": {\"hosts\": {\"etcd1\": {\"value\": 3.10}}}}",
-    );
+    let hosts = ("hosts.json", "{\"etcd\": {\"hosts\": {\"etcd1\": {\"value\": 3.10}}}}");
     assert_eq!(planned_value("version", "", hosts, None).unwrap(), "3.10");
     assert_eq!(planned_value("string", "", hosts, None).unwrap(), "3.10");
 }
@@ -150,26 +139,10 @@ fn names_in_lists_and_maps_keep_their_spelling() {
     }
     for (ty, variables, expected) in [
         ("map", format!("value: {MAP}"), SPELLED),
-        (
-            "map",
-            format!("app: {{flags: {MAP}}}, value: '{{{{ app.flags }}}}'"),
-            SPELLED,
-        ),
-        (
-            "map",
-            format!("all: &all {MAP}, value: {{<<: *all}}"),
-            SPELLED,
-        ),
-        (
-            "map",
-            "value: {007: '{{ 1 + 1 }}', 'on': '{{ omit }}'}".to_owned(),
-            "007=2",
-        ),
-        (
-            "list",
-            "x: 1.10, value: [007, '{{ x }}', '{{ x + 1 }}']".to_owned(),
-            "007,1.10,2.1",
-        ),
+        ("map", format!("app: {{flags: {MAP}}}, value: '{{{{ app.flags }}}}'"), SPELLED),
+        ("map", format!("all: &all {MAP}, value: {{<<: *all}}"), SPELLED),
+        ("map", "value: {007: '{{ 1 + 1 }}', 'on': '{{ omit }}'}".to_owned(), "007=2"),
+        ("list", "x: 1.10, value: [007, '{{ x }}', '{{ x + 1 }}']".to_owned(), "007,1.10,2.1"),
     ] {
         let hosts = format!("etcd: {{hosts: {{etcd1: {{{variables}}}}}}}");
         let value = planned_value(&format!("{ty}(string)"), "", ("hosts.yml", &hosts), None);

@@ -25,10 +25,7 @@ fn the_advice_for_a_translated_address_works() {
     let advice = "etcd_nat_listen_address=0.0.0.0";
     assert_refused(deploy(""), &[advice]);
     let plan = deploy(advice).unwrap();
-    assert!(writes(
-        &plan,
-        "ETCD_LISTEN_PEER_URLS=https://0.0.0.0:2380\n"
-    ));
+    assert!(writes(&plan, "ETCD_LISTEN_PEER_URLS=https://0.0.0.0:2380\n"));
 
     let mistyped = deploy("etcd_nat_listen_address=172.16.0.6");
     assert_refused(mistyped, &["`etcd_nat_listen_address` to one that it has"]);
@@ -63,10 +60,7 @@ fn only_an_unused_default_file_needs_no_override() {
         |action: &&Action| matches!(action, Action::CopyFile { path, .. } if path == CONFIG);
     assert_eq!(actions(&plan).filter(is_copy).count(), 3);
 
-    assert_refused(
-        deploy(|facts| facts.unused_config = None),
-        &["replace-files"],
-    );
+    assert_refused(deploy(|facts| facts.unused_config = None), &["replace-files"]);
     let running = deploy(|facts| facts.etcd_processes.push(EtcdProcess::default()));
     assert_refused(running, &["replace-files"]);
 }
@@ -118,8 +112,5 @@ fn only_an_operator_replaces_a_stopped_member_by_its_name() {
     let objection = |initiator| objection_to_plan(&replace, initiator, &view);
     assert_eq!(objection(Initiator::Operator), None);
     let found = objection(Initiator::Repair);
-    assert!(
-        matches!(found, Some(Objection::OnlySameName { .. })),
-        "{found:?}"
-    );
+    assert!(matches!(found, Some(Objection::OnlySameName { .. })), "{found:?}");
 }

@@ -27,10 +27,7 @@ pub fn hosts(dir: &Path, count: usize, variables: &str) -> Inventory {
     let hosts: String = (1..=count).map(host).collect();
     let path = dir.join("hosts.inv");
     let pki = dir.join("pki");
-    let text = format!(
-        "[etcd]\n{hosts}[etcd:vars]\npki_dir={}\n{variables}",
-        pki.display()
-    );
+    let text = format!("[etcd]\n{hosts}[etcd:vars]\npki_dir={}\n{variables}", pki.display());
     std::fs::write(&path, text).unwrap();
     inventory(&path)
 }
@@ -43,10 +40,7 @@ pub fn kubeadm(spec: &MemberSpec) -> (FileFacts, ServiceFacts, Launcher) {
     // With another version than the members run, each restart would be an upgrade.
     let text = text
         .replace("etcd:3.7.0-0", "etcd:3.5.16-0")
-        .replace(
-            "feature-gates=InitialCorruptCheck",
-            "experimental-initial-corrupt-check",
-        )
+        .replace("feature-gates=InitialCorruptCheck", "experimental-initial-corrupt-check")
         .replace("--watch-progress", "--experimental-watch-progress");
     let text = text.replace("10.0.0.12", &spec.address);
     let manifest = SettingsFile::new(MANIFEST, Format::Manifest, text.as_str());
@@ -151,9 +145,7 @@ fn planned(
         view
     });
     inventory.set_installed_members(found);
-    plan_shipped(runbook, &inventory, "r1", arguments, |needs| {
-        installed_by(tool, needs)
-    })
+    plan_shipped(runbook, &inventory, "r1", arguments, |needs| installed_by(tool, needs))
 }
 
 /// The summaries of a host's changes, in order.
@@ -195,10 +187,7 @@ fn new_members_need_the_ca_of_the_others() {
     let inventory = hosts(dir.path(), 4, "");
     let found = planned(kubeadm, "scale-up", inventory, &[]).unwrap_err();
     let text = errors(&found);
-    assert!(
-        text.contains("another tool's CA signed the certificate of `etcd1`"),
-        "{text}"
-    );
+    assert!(text.contains("another tool's CA signed the certificate of `etcd1`"), "{text}");
 }
 
 #[test]
@@ -227,10 +216,7 @@ fn new_members_are_configured_like_the_others() {
     }
     // Addresses are its own.
     let mut of_others = text.lines().filter(|line| line.contains("10.0.0.1:"));
-    assert!(
-        of_others.all(|line| line.starts_with("ETCD_INITIAL_CLUSTER=")),
-        "{text}"
-    );
+    assert!(of_others.all(|line| line.starts_with("ETCD_INITIAL_CLUSTER=")), "{text}");
 }
 
 #[test]
@@ -244,20 +230,13 @@ fn a_new_control_plane_gets_a_static_pod() {
         _ => None,
     });
     let text = written.last().unwrap();
-    let own = kubeadm(plan.members.values().last().unwrap())
-        .0
-        .content
-        .unwrap();
+    let own = kubeadm(plan.members.values().last().unwrap()).0.content.unwrap();
     let differences = text.lines().zip(own.lines()).filter(|(a, b)| a != b);
-    let differences: Vec<_> = differences
-        .map(|(line, _)| line.split('=').next().unwrap())
-        .collect();
+    let differences: Vec<_> =
+        differences.map(|(line, _)| line.split('=').next().unwrap()).collect();
     assert_eq!(differences, ["    - --initial-cluster"]);
     let changes = changes(&plan, "etcd4").join("\n");
-    assert!(
-        changes.contains("to /etc/kubernetes/pki/etcd/peer.key"),
-        "{changes}"
-    );
+    assert!(changes.contains("to /etc/kubernetes/pki/etcd/peer.key"), "{changes}");
     assert!(
         changes.contains("start static pod etcd") && !changes.contains(".service"),
         "{changes}"

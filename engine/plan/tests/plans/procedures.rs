@@ -88,11 +88,7 @@ fn procedure_plans_as_inlined_steps() {
 #[test]
 fn places_refer_to_the_imported_file() {
     let text = "import \"lib/members.etcdrb\"\nrunbook own {\nabout \"x\"\nedition 1\ntarget members = group(etcd)\nrestart-rolling(members)\n}\n";
-    let plan = plan_runbook(
-        &check_runbook("own.etcdrb", text.to_owned()),
-        &[],
-        view::running,
-    );
+    let plan = plan_runbook(&check_runbook("own.etcdrb", text.to_owned()), &[], view::running);
     let names: Vec<&str> = plan.sources.iter().map(|s| s.name.as_str()).collect();
     assert_eq!(names, ["own.etcdrb", "embedded:lib/members.etcdrb"]);
     let at = |place: runbook_model::plan::Place| {

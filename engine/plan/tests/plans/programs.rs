@@ -32,11 +32,7 @@ pub fn planned(
     let mut inventory = other_tools::hosts(dir.path(), 3, &variables.replace("ARCHIVE", &source));
     let (runbook, version) = runbook.split_once(' ').unwrap_or((runbook, ""));
     let arguments = [("version", version), ("to", "/backups/before.db")];
-    let arguments = if version.is_empty() {
-        &[][..]
-    } else {
-        &arguments
-    };
+    let arguments = if version.is_empty() { &[][..] } else { &arguments };
     let observe = |needs: &Needs| {
         let mut view = base(needs);
         for facts in view.hosts.values_mut().flatten() {
@@ -55,26 +51,15 @@ pub fn planned(
     let plan =
         plan_shipped(runbook, &inventory, "r1", arguments, observe).map_err(|all| errors(&all))?;
     let refusing = plan.requires.iter().filter(|guard| guard.refuses());
-    let refusing = refusing.map(|g| {
-        format!(
-            "{}; {}",
-            g.verdict.text(),
-            g.verdict.help().unwrap_or_default()
-        )
-    });
+    let refusing =
+        refusing.map(|g| format!("{}; {}", g.verdict.text(), g.verdict.help().unwrap_or_default()));
     let refusing: Vec<_> = refusing.collect();
-    if refusing.is_empty() {
-        Ok(plan)
-    } else {
-        Err(refusing.join("\n"))
-    }
+    if refusing.is_empty() { Ok(plan) } else { Err(refusing.join("\n")) }
 }
 
 #[track_caller]
 pub fn assert_refused(planned: Result<Plan, String>, parts: &[&str]) {
-    let Err(said) = planned else {
-        panic!("it isn't refused")
-    };
+    let Err(said) = planned else { panic!("it isn't refused") };
     for part in parts {
         assert!(said.contains(part), "{said:?} doesn't mention {part:?}");
     }
@@ -82,8 +67,7 @@ pub fn assert_refused(planned: Result<Plan, String>, parts: &[&str]) {
 
 pub fn actions(plan: &Plan) -> impl Iterator<Item = &Action> {
     let work = plan.steps().flat_map(|step| &step.work);
-    work.flat_map(|work| &work.actions)
-        .map(|planned| &planned.action)
+    work.flat_map(|work| &work.actions).map(|planned| &planned.action)
 }
 
 pub fn writes(plan: &Plan, part: &str) -> bool {
@@ -95,12 +79,7 @@ pub fn writes(plan: &Plan, part: &str) -> bool {
 }
 
 fn lacking(programs: &[&str]) -> impl Fn(&mut HostFacts) {
-    move |facts| {
-        facts
-            .binaries
-            .missing
-            .extend(programs.iter().map(|name| (*name).to_owned()))
-    }
+    move |facts| facts.binaries.missing.extend(programs.iter().map(|name| (*name).to_owned()))
 }
 
 /// etcd's tools are in `dir`.
@@ -196,13 +175,7 @@ fn a_bin_dir_without_etcd_is_refused() {
         let refused = planned("deploy", &variables, view::bare, |_| {});
         assert_refused(refused, &["`etcd1` lacks `/opt/bin/etcd`", "etcd_bin_dir"]);
     }
-    planned(
-        "deploy",
-        "ARCHIVE\netcd_bin_dir=/opt/bin",
-        view::bare,
-        |_| {},
-    )
-    .unwrap();
+    planned("deploy", "ARCHIVE\netcd_bin_dir=/opt/bin", view::bare, |_| {}).unwrap();
 }
 
 #[test]
@@ -210,27 +183,12 @@ fn a_new_etcd_must_go_where_the_unit_starts_it() {
     let upgrade = |variables, program, dir| {
         planned("upgrade 3.5.36", variables, foreign, starting(program, dir))
     };
-    let debian = [
-        "`etcd2` starts /usr/bin/etcd",
-        "`etcd_bin_dir=/usr/bin`",
-        "apt-mark hold",
-    ];
+    let debian = ["`etcd2` starts /usr/bin/etcd", "`etcd_bin_dir=/usr/bin`", "apt-mark hold"];
     assert_refused(upgrade("ARCHIVE", "/usr/bin/etcd", "/usr/bin"), &debian);
-    let advised = upgrade(
-        "ARCHIVE\netcd_bin_dir=/usr/bin",
-        "/usr/bin/etcd",
-        "/usr/bin",
-    );
+    let advised = upgrade("ARCHIVE\netcd_bin_dir=/usr/bin", "/usr/bin/etcd", "/usr/bin");
     assert_eq!(unpacked_into(&advised.unwrap()), "/usr/bin");
-    let package = upgrade(
-        "etcd_install=package",
-        "/usr/local/bin/etcd",
-        "/usr/local/bin",
-    );
-    assert_refused(
-        package,
-        &["starts /usr/local/bin/etcd", "etcd_install=archive"],
-    );
+    let package = upgrade("etcd_install=package", "/usr/local/bin/etcd", "/usr/local/bin");
+    assert_refused(package, &["starts /usr/local/bin/etcd", "etcd_install=archive"]);
     let elsewhere = upgrade("ARCHIVE\netcd_bin_dir=/srv", "/opt/bin/etcd", "/srv");
     assert_refused(elsewhere, &["into /srv", "`etcd_bin_dir=/opt/bin`"]);
     let found = upgrade("ARCHIVE", "/opt/kube/bin/etcd", "/usr/bin");
@@ -240,27 +198,14 @@ fn a_new_etcd_must_go_where_the_unit_starts_it() {
     let with_usr_bin = |target: &'static str| {
         move |facts: &mut HostFacts| {
             starting("/usr/bin/etcd", "/usr/local/bin")(facts);
-            facts
-                .binaries
-                .etcd_files
-                .insert("/usr/bin/etcd".to_owned(), target.to_owned());
+            facts.binaries.etcd_files.insert("/usr/bin/etcd".to_owned(), target.to_owned());
         }
     };
     assert_refused(
-        planned(
-            "upgrade 3.5.36",
-            "ARCHIVE",
-            foreign,
-            with_usr_bin("/usr/bin/etcd"),
-        ),
+        planned("upgrade 3.5.36", "ARCHIVE", foreign, with_usr_bin("/usr/bin/etcd")),
         &debian,
     );
-    let linked = planned(
-        "upgrade 3.5.36",
-        "ARCHIVE",
-        foreign,
-        with_usr_bin("/usr/local/bin/etcd"),
-    );
+    let linked = planned("upgrade 3.5.36", "ARCHIVE", foreign, with_usr_bin("/usr/local/bin/etcd"));
     assert_eq!(unpacked_into(&linked.unwrap()), "/usr/local/bin");
 }
 
@@ -268,14 +213,9 @@ fn a_new_etcd_must_go_where_the_unit_starts_it() {
 fn an_own_unit_starts_the_archives_etcd() {
     let plan = planned("upgrade 3.5.36", "ARCHIVE", view::running, |_| {}).unwrap();
     assert!(writes(&plan, "ExecStart=/usr/local/bin/etcd"));
-    let shadowed = planned(
-        "upgrade 3.5.36",
-        "etcd_install=package",
-        view::running,
-        |facts| {
-            move_tools(facts, "/usr/local/bin");
-        },
-    );
+    let shadowed = planned("upgrade 3.5.36", "etcd_install=package", view::running, |facts| {
+        move_tools(facts, "/usr/local/bin");
+    });
     assert_refused(shadowed, &["starts /usr/local/bin/etcd", "into /usr/bin"]);
 }
 
@@ -285,17 +225,8 @@ fn old_pods(needs: &Needs) -> View {
     for facts in view.hosts.values_mut().flatten() {
         facts.tools.retain(|tool: &Tool| tool.name != "etcdutl");
         move_tools(facts, LAYER);
-        let next = facts
-            .services
-            .get_mut("etcd")
-            .unwrap()
-            .next_start
-            .as_mut()
-            .unwrap();
-        let old = next
-            .image
-            .replace("registry.k8s.io/etcd:3.5.16-0".to_owned())
-            .unwrap();
+        let next = facts.services.get_mut("etcd").unwrap().next_start.as_mut().unwrap();
+        let old = next.image.replace("registry.k8s.io/etcd:3.5.16-0".to_owned()).unwrap();
         for file in facts.files.values_mut() {
             if let Some(text) = &mut file.content {
                 *text = text.replace(&old, "registry.k8s.io/etcd:3.5.16-0");
@@ -328,10 +259,7 @@ fn without_a_program_to_pull_images_the_kubelet_pulls_them() {
     let pulls = |missing: &[&str]| {
         let plan = planned("upgrade 3.5.36", "", old_pods, lacking(missing)).unwrap();
         let pulls = actions(&plan).filter(|action| matches!(action, Action::Shell { .. }));
-        let is_said = plan
-            .warnings
-            .iter()
-            .any(|text| text.contains("the kubelet pulls"));
+        let is_said = plan.warnings.iter().any(|text| text.contains("the kubelet pulls"));
         (pulls.count(), is_said)
     };
     assert_eq!(pulls(&["ctr"]), (3, false));

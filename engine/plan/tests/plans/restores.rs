@@ -35,10 +35,7 @@ fn first_member(view: &mut View) -> &mut HostFacts {
 
 /// The bump and the resulting revision on each host.
 fn revisions(plan: &Plan) -> Vec<(Option<i64>, i64)> {
-    let actions = plan
-        .steps()
-        .flat_map(|step| &step.work)
-        .flat_map(|work| &work.actions);
+    let actions = plan.steps().flat_map(|step| &step.work).flat_map(|work| &work.actions);
     let restores = actions.filter_map(|planned| match &planned.action {
         Action::RestoreDataDir { bump, origin, .. } => Some((*bump, origin.revision)),
         _ => None,
@@ -53,10 +50,7 @@ fn refusals(plan: &Plan) -> Vec<&str> {
 
 #[test]
 fn a_second_restore_skips_past_the_revisions_of_the_first() {
-    assert_eq!(
-        revisions(&restore(|_| {})),
-        [(Some(1_000_000_000), 1_000_000_900); 3]
-    );
+    assert_eq!(revisions(&restore(|_| {})), [(Some(1_000_000_000), 1_000_000_900); 3]);
     // One receipt is enough, and all members must get the same revision.
     let second = restore(|view| {
         let facts = first_member(view);
@@ -69,10 +63,7 @@ fn a_second_restore_skips_past_the_revisions_of_the_first() {
             given_up: None,
         });
     });
-    assert_eq!(
-        revisions(&second),
-        [(Some(2_000_000_000), 2_000_000_900); 3]
-    );
+    assert_eq!(revisions(&second), [(Some(2_000_000_000), 2_000_000_900); 3]);
 }
 
 #[test]
@@ -146,9 +137,7 @@ fn a_snapshot_above_the_default_quota_is_refused() {
 fn a_wrong_clock_can_be_overridden() {
     let plan = restore(|view| first_member(view).clock_offset_ms = 12_000);
     let refusing = plan.requires.iter().filter(|guard| guard.refuses());
-    let overrides: Vec<_> = refusing
-        .map(|guard| guard.override_name.as_deref())
-        .collect();
+    let overrides: Vec<_> = refusing.map(|guard| guard.override_name.as_deref()).collect();
     assert_eq!(overrides, [Some("clock-skew")]);
 }
 
@@ -157,9 +146,7 @@ fn a_static_pod_without_tools_gets_one_refusal() {
     for left in ["", "etcd", "etcdutl"] {
         let plan = plan("restore", &[("snapshot", "/backup.db")], |needs| {
             let mut view = installed_by(kubeadm, needs);
-            first_member(&mut view)
-                .tools
-                .retain(|tool| tool.name == left);
+            first_member(&mut view).tools.retain(|tool| tool.name == left);
             view
         });
         let names = ["snapshot-fits", "revision-bumps", "tools-present"];

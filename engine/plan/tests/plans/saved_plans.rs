@@ -34,17 +34,11 @@ struct Planner {
 impl Planner {
     fn new(checked: CheckedRunbook, arguments: &[(&str, &str)]) -> Self {
         let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cases");
-        let of = |size| FileDigest {
-            size,
-            sha256: "5a".repeat(32),
-        };
+        let of = |size| FileDigest { size, sha256: "5a".repeat(32) };
         Self {
             checked,
             inventory: inventory(&cases.join("three.inv")),
-            arguments: arguments
-                .iter()
-                .map(|(k, v)| ((*k).to_owned(), Json::from(*v)))
-                .collect(),
+            arguments: arguments.iter().map(|(k, v)| ((*k).to_owned(), Json::from(*v))).collect(),
             files: MemoryFiles(BTreeMap::from([("/srv/tool".to_owned(), of(7))])),
         }
     }
@@ -126,11 +120,7 @@ fn configured(needs: &Needs) -> View {
 }
 
 fn second_host(view: &mut View) -> &mut HostFacts {
-    view.hosts
-        .get_mut(&HostName::new("etcd2"))
-        .unwrap()
-        .as_mut()
-        .unwrap()
+    view.hosts.get_mut(&HostName::new("etcd2")).unwrap().as_mut().unwrap()
 }
 
 fn second_member(view: &mut View) -> &mut MemberStatus {
@@ -223,9 +213,7 @@ const HOST_CHANGES: [ViewChange; 14] = [
 ];
 
 const CLUSTER_CHANGES: [ViewChange; 6] = [
-    ("another cluster", |v| {
-        update_statuses(v, |s| s.cluster_id = 0xbeef)
-    }),
+    ("another cluster", |v| update_statuses(v, |s| s.cluster_id = 0xbeef)),
     ("another member", |v| second_member(v).member_id = 0xfeed),
     ("the membership", |v| {
         update_statuses(v, |s| {
@@ -244,10 +232,7 @@ const CLUSTER_CHANGES: [ViewChange; 6] = [
     }),
     ("an alarm", |v| {
         let member_id = second_member(v).member_id;
-        second_member(v).alarms = vec![Alarm {
-            member_id,
-            kind: "NOSPACE".to_owned(),
-        }];
+        second_member(v).alarms = vec![Alarm { member_id, kind: "NOSPACE".to_owned() }];
     }),
     ("a silent member", |v| {
         let silent = MemberProbe::Silent {
@@ -307,19 +292,13 @@ fn reboot_is_drift_only_if_the_host_is_changed() {
     let reboot = |v: &mut View| "b2".clone_into(&mut second_host(v).boot_id);
     assert_eq!(planner.drift_after(configured, reboot), "");
     let machine = |v: &mut View| "m2".clone_into(&mut second_host(v).machine_id);
-    assert_eq!(
-        planner.drift_after(configured, machine),
-        "  etcd2: host: machine id m1 -> m2\n"
-    );
+    assert_eq!(planner.drift_after(configured, machine), "  etcd2: host: machine id m1 -> m2\n");
 }
 
 #[test]
 fn new_leader_is_drift_only_if_it_changes_the_plan() {
     let moved = |v: &mut View| make_leader(v, "etcd3");
-    assert_eq!(
-        Planner::new(shipped("deploy"), &[]).drift_after(configured, moved),
-        ""
-    );
+    assert_eq!(Planner::new(shipped("deploy"), &[]).drift_after(configured, moved), "");
     let text = "runbook own {\n  about \"x\"\n  edition 1\n  target members = group(etcd)\n  target others = followers(members) expect any\n  \
                 require any-serving(members)\n  \
                 step \"Look\" on others {\n    shell \"uptime\" changes nothing\n  }\n}\n";
@@ -353,24 +332,13 @@ fn same_input_gives_same_file_except_for_run_id() {
         if let (Some(first), Some(second)) = (plan_again(), plan_again()) {
             saved += 1;
             let (text, digest) = write_plan_file(&first).unwrap();
-            assert_eq!(
-                write_plan_file(&second).unwrap(),
-                (text.clone(), digest.clone())
-            );
+            assert_eq!(write_plan_file(&second).unwrap(), (text.clone(), digest.clone()));
             let read = read_plan_file(&text).unwrap();
-            assert_eq!(
-                (read.saved, read.digest),
-                (first, digest),
-                "{}",
-                dir.display()
-            );
+            assert_eq!((read.saved, read.digest), (first, digest), "{}", dir.display());
         }
     }
     assert!(saved > 15, "{saved} cases");
-    for (name, arguments) in [
-        ("deploy", &[][..]),
-        ("restore", &[("snapshot", "/srv/backup.db")]),
-    ] {
+    for (name, arguments) in [("deploy", &[][..]), ("restore", &[("snapshot", "/srv/backup.db")])] {
         let planner = Planner::new(shipped(name), arguments);
         let first = saved_plan(planner.plan("20260101T000000Z-x-aaaaaa", view::failed));
         let second = saved_plan(planner.plan("20260101T000000Z-x-bbbbbb", view::failed));
@@ -448,10 +416,9 @@ proptest! {
 
 #[test]
 fn refuses_unknown_fields_and_versions() {
-    let (text, digest) = write_plan_file(&saved_plan(
-        Planner::new(shipped("deploy"), &[]).plan("r1", configured),
-    ))
-    .unwrap();
+    let (text, digest) =
+        write_plan_file(&saved_plan(Planner::new(shipped("deploy"), &[]).plan("r1", configured)))
+            .unwrap();
     let newest = Format::SAVED_PLAN.newest;
     let head = format!("{{\n  \"what\": \"runbook plan\",\n  \"version\": {newest},\n");
     assert!(text.starts_with(&head));
@@ -461,24 +428,15 @@ fn refuses_unknown_fields_and_versions() {
         read_plan_file(&json.to_string())
     };
     // Order and whitespace don't matter.
-    assert_eq!(
-        read_changed(&Json::sort_all_objects).unwrap().digest,
-        digest
-    );
+    assert_eq!(read_changed(&Json::sort_all_objects).unwrap().digest, digest);
     let assert_edited = |change: &dyn Fn(&mut Json)| {
-        assert!(matches!(
-            read_changed(change),
-            Err(PlanFileError::Edited { .. })
-        ));
+        assert!(matches!(read_changed(change), Err(PlanFileError::Edited { .. })));
     };
     assert_edited(&|json| json["content"]["plan"]["items"][0]["more"] = json!(1));
     assert_edited(&|json| json["content"]["expires_s"] = json!(i64::MAX));
     assert_edited(&|json| json["sha256"] = json!("0".repeat(64)));
     let assert_invalid = |change: &dyn Fn(&mut Json)| {
-        assert!(matches!(
-            read_changed(change),
-            Err(PlanFileError::Form { .. })
-        ));
+        assert!(matches!(read_changed(change), Err(PlanFileError::Form { .. })));
     };
     assert_invalid(&|json| json["what"] = json!("shopping list"));
     assert_invalid(&|json| json["more"] = json!(1));
@@ -525,23 +483,14 @@ fn across_versions_only_changes_and_guards_count() {
     // A guard may become a warning, but it may not disappear.
     let mut lenient = plan.clone();
     lenient.requires[0].warn_only = true;
-    assert_eq!(
-        detect_drift_across_versions((&facts, &plan), (&facts, &lenient)),
-        []
-    );
+    assert_eq!(detect_drift_across_versions((&facts, &plan), (&facts, &lenient)), []);
     lenient.requires.remove(0);
-    assert_eq!(
-        detect_drift_across_versions((&facts, &plan), (&facts, &lenient)).len(),
-        1
-    );
+    assert_eq!(detect_drift_across_versions((&facts, &plan), (&facts, &lenient)).len(), 1);
 }
 
 #[test]
 fn saves_absolute_paths() {
-    let planner = Planner::new(
-        shipped("restore"),
-        &[("snapshot", "backup.db"), ("bump", "7")],
-    );
+    let planner = Planner::new(shipped("restore"), &[("snapshot", "backup.db"), ("bump", "7")]);
     let planned = Parameter {
         name: "snapshot".to_owned(),
         value: "/home/ops/backup.db".to_owned(),

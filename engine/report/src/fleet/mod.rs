@@ -20,9 +20,7 @@ pub struct Row {
 /// Aligns the columns. Each row is one line, however long, so that `grep` finds all of it.
 pub fn table(headers: &[&str], rows: &[Row], style: Style) -> String {
     let header = (Tone::Plain, headers.iter().map(|h| escape(h)).collect());
-    let rows = rows
-        .iter()
-        .map(|row| (row.tone, row.cells.iter().map(|c| escape(c)).collect()));
+    let rows = rows.iter().map(|row| (row.tone, row.cells.iter().map(|c| escape(c)).collect()));
     let (tones, rows): (Vec<Tone>, Vec<Vec<String>>) = std::iter::once(header).chain(rows).unzip();
     let mut out = String::new();
     for (tone, line) in tones.into_iter().zip(runbook_text::table::lines(&rows)) {

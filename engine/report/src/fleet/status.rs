@@ -133,19 +133,13 @@ impl StatusRow {
 
 /// The rows in their order, and how many clusters are in each state.
 pub fn status_table(rows: &[StatusRow], style: Style) -> String {
-    let headers = [
-        "CLUSTER", "HEALTHY", "VERSION", "QUOTA", "CERT", "BACKUP", "NOTE",
-    ];
+    let headers = ["CLUSTER", "HEALTHY", "VERSION", "QUOTA", "CERT", "BACKUP", "NOTE"];
     let words = [
         (Concern::Fine, "fine", "fine"),
         (Concern::NeedsAttention, "needs attention", "need attention"),
         (Concern::Unknown, "unknown", "unknown"),
         (Concern::WritesBlocked, "takes no writes", "take no writes"),
-        (
-            Concern::DataInDoubt,
-            "may have wrong data",
-            "may have wrong data",
-        ),
+        (Concern::DataInDoubt, "may have wrong data", "may have wrong data"),
         (Concern::NoQuorum, "has no quorum", "have no quorum"),
     ];
     let counts = words.map(|(concern, one, many)| {

@@ -35,12 +35,7 @@ pub fn progress_table(clusters: &[Progress], style: Style) -> String {
     sorted.sort_by_key(|cluster| cluster.phase);
     let row = |c: &Progress| Row {
         tone: tone(c.phase),
-        cells: vec![
-            c.name.clone(),
-            c.wave.to_string(),
-            c.phase.word().to_owned(),
-            c.note.clone(),
-        ],
+        cells: vec![c.name.clone(), c.wave.to_string(), c.phase.word().to_owned(), c.note.clone()],
     };
     let rows: Vec<_> = sorted.into_iter().map(row).collect();
     table(&["CLUSTER", "WAVE", "STATE", "NOTE"], &rows, style) + &count_line(&counts(clusters))
@@ -59,9 +54,7 @@ pub fn waves_text(clusters: &[Progress], style: Style) -> String {
     let waves: Vec<_> = clusters.chunk_by(|a, b| a.wave == b.wave).collect();
     let is_open = |wave: &&[Progress]| wave.iter().any(|c| c.phase < Phase::Done);
     let first_open = waves.iter().position(is_open).unwrap_or(waves.len());
-    let first = first_open
-        .saturating_sub(1)
-        .min(waves.len().saturating_sub(MAX_WAVES));
+    let first = first_open.saturating_sub(1).min(waves.len().saturating_sub(MAX_WAVES));
     let (mut lines, mut room) = (Vec::new(), MAX_CLUSTERS);
     for wave in waves.iter().skip(first).take(MAX_WAVES) {
         lines.push(wave_line(wave, style));
@@ -88,18 +81,9 @@ fn wave_line(wave: &[Progress], style: Style) -> String {
     let is_changed = |c: &&Progress| matches!(c.phase, Phase::Baking | Phase::Done);
     let filled = wave.iter().filter(is_changed).count() * BAR_WIDTH / wave.len();
     let bar = "█".repeat(filled) + &"░".repeat(BAR_WIDTH - filled);
-    let counts = counts(wave)
-        .into_iter()
-        .map(|(n, word)| format!("{n} {word}"));
-    let mut line = format!(
-        "wave {:<2} {bar}  {}",
-        wave[0].wave,
-        Vec::from_iter(counts).join(", ")
-    );
-    if !wave
-        .iter()
-        .any(|c| c.phase == Phase::Running || c.phase == Phase::Waiting)
-    {
+    let counts = counts(wave).into_iter().map(|(n, word)| format!("{n} {word}"));
+    let mut line = format!("wave {:<2} {bar}  {}", wave[0].wave, Vec::from_iter(counts).join(", "));
+    if !wave.iter().any(|c| c.phase == Phase::Running || c.phase == Phase::Waiting) {
         let last = wave.iter().rfind(|c| c.phase == Phase::Baking);
         line.extend(last.map(|cluster| format!(" ({}: {})", cluster.name, cluster.note)));
     }

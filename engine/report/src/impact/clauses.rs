@@ -57,21 +57,18 @@ pub(super) fn clauses<'a>(
             }
         }
     }
-    let groups = kinds
-        .chunk_by(|a, b| (&a.1, a.2) == (&b.1, b.2))
-        .map(|group| {
-            let texts: Vec<_> = group.iter().map(|(text, ..)| text.clone()).collect();
-            let hosts: Vec<_> = group[0].1.iter().copied().collect();
-            let (text, preposition) = (and_list(&texts), group[0].2);
-            match naming {
-                _ if hosts.is_empty() => text,
-                Naming::Named => format!("{text} {preposition} {}", host_list(&hosts)),
-                Naming::Anonymous => format!(
-                    "{text} {preposition} {}",
-                    counted(hosts.len() as u64, "host")
-                ),
+    let groups = kinds.chunk_by(|a, b| (&a.1, a.2) == (&b.1, b.2)).map(|group| {
+        let texts: Vec<_> = group.iter().map(|(text, ..)| text.clone()).collect();
+        let hosts: Vec<_> = group[0].1.iter().copied().collect();
+        let (text, preposition) = (and_list(&texts), group[0].2);
+        match naming {
+            _ if hosts.is_empty() => text,
+            Naming::Named => format!("{text} {preposition} {}", host_list(&hosts)),
+            Naming::Anonymous => {
+                format!("{text} {preposition} {}", counted(hosts.len() as u64, "host"))
             }
-        });
+        }
+    });
     let mut groups: Vec<_> = groups.collect();
     if groups.len() > MAX_CLAUSES + 1 {
         groups.truncate(MAX_CLAUSES);
@@ -165,10 +162,7 @@ fn program_phrase<'a>(plan: &'a Plan, one: &'a PlacedAction<'a>) -> (String, Opt
         Some((general, named)) if host.is_here() || named == host => {
             (format!("runs \"{general}\""), Some(named))
         }
-        Some(_) | None => (
-            format!("runs \"{title}\""),
-            Some(host).filter(|host| !host.is_here()),
-        ),
+        Some(_) | None => (format!("runs \"{title}\""), Some(host).filter(|host| !host.is_here())),
     }
 }
 
@@ -185,10 +179,7 @@ pub(super) fn changes_settings(plan: &Plan, actions: &[PlacedAction<'_>]) -> boo
 }
 
 fn changed_values(planned: &PlannedAction) -> Option<String> {
-    let Change::Changes {
-        diff: Some(diff), ..
-    } = &planned.change
-    else {
+    let Change::Changes { diff: Some(diff), .. } = &planned.change else {
         return None;
     };
     changed_settings(diff).filter(|text| text.len() <= MAX_VALUES_LENGTH)
@@ -252,12 +243,7 @@ fn file_effect(
 fn service_verb(planned: &PlannedAction, state: ServiceState) -> &'static str {
     let mut undone = planned.undo.iter().flat_map(|undo| undo.resources());
     let started_at_boot = undone.find_map(|resource| {
-        let Resource::Service {
-            state: before,
-            at_boot,
-            ..
-        } = resource
-        else {
+        let Resource::Service { state: before, at_boot, .. } = resource else {
             return None;
         };
         at_boot.filter(|_| before == state)
@@ -327,11 +313,7 @@ fn keys_phrase(plan: &Plan, restore: &KeyRestore, writes: &[&KeyRestore]) -> Str
         return format!("puts {keys}");
     }
     if plan.is_simulated() {
-        let verb = if restore.only_deletes() {
-            "deletes"
-        } else {
-            "resets"
-        };
+        let verb = if restore.only_deletes() { "deletes" } else { "resets" };
         return format!("{verb} keys");
     }
     if restore.only_deletes() {

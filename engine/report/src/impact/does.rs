@@ -77,11 +77,7 @@ pub(super) fn describe(work: &Work<'_>, naming: Naming) -> String {
 
 /// A note for a clause that rests on a guess. Empty unless the plan is simulated.
 fn assuming(plan: &Plan, guess: &str) -> String {
-    if plan.is_simulated() {
-        format!(" (assuming that {guess})")
-    } else {
-        String::new()
-    }
+    if plan.is_simulated() { format!(" (assuming that {guess})") } else { String::new() }
 }
 
 /// Which members are started, and which old settings are shown, follows from the simulated state.
@@ -135,14 +131,8 @@ fn changes_other_service(plan: &Plan, one: &PlacedAction<'_>) -> bool {
 #[deny(clippy::wildcard_enum_match_arm)]
 const fn may_serve_larger_change(resource: Resource<'_>) -> bool {
     match resource {
-        Resource::LocalFile {
-            usage: LocalUse::Downloaded(_),
-            ..
-        }
-        | Resource::DataDir {
-            change: DataDirChange::MovedTo(_),
-            ..
-        }
+        Resource::LocalFile { usage: LocalUse::Downloaded(_), .. }
+        | Resource::DataDir { change: DataDirChange::MovedTo(_), .. }
         | Resource::System(
             SystemChange::Sysctl { .. } | SystemChange::Package { .. } | SystemChange::Reboot,
         )
@@ -182,41 +172,30 @@ fn cluster_with_change_of_size(plan: &Plan, naming: Naming) -> String {
 
 fn restore(work: &Work<'_>, naming: Naming) -> Option<String> {
     work.steps_touching(|resource| {
-        matches!(
-            resource,
-            Resource::DataDir {
-                change: DataDirChange::Restored(_),
-                ..
-            }
-        )
+        matches!(resource, Resource::DataDir { change: DataDirChange::Restored(_), .. })
     })?;
     let plan = work.plan;
     let cluster = cluster_with_change_of_size(plan, naming);
-    Some(
-        match (
-            Stake::of(plan).map(|stake| stake.kept),
-            &plan.forecast.backup,
-        ) {
-            (Some(Kept::Survivor { host, .. }), _) => {
-                let note = assuming(plan, &format!("{host} has the newest data"));
-                format!("rebuilds {cluster} from the data of {host}{note}")
-            }
-            (_, Some(backup)) if restores_other_cluster(plan) => format!(
-                "replaces the data of {cluster} with another cluster's: {}",
-                backup_with_keys(backup)
-            ),
-            (_, Some(backup)) => format!("restores {cluster} to {}", backup_with_keys(backup)),
-            (Some(Kept::Snapshot { path: Some(path) }), _)
-                if plan.is_simulated() && path.starts_with(SIMULATED_DIR) =>
-            {
-                format!("restores {cluster} to a backup (only the real plan shows which)")
-            }
-            (Some(Kept::Snapshot { path: Some(path) }), _) => {
-                format!("restores {cluster} to {path}")
-            }
-            _ => format!("restores {cluster} to a snapshot"),
-        },
-    )
+    Some(match (Stake::of(plan).map(|stake| stake.kept), &plan.forecast.backup) {
+        (Some(Kept::Survivor { host, .. }), _) => {
+            let note = assuming(plan, &format!("{host} has the newest data"));
+            format!("rebuilds {cluster} from the data of {host}{note}")
+        }
+        (_, Some(backup)) if restores_other_cluster(plan) => format!(
+            "replaces the data of {cluster} with another cluster's: {}",
+            backup_with_keys(backup)
+        ),
+        (_, Some(backup)) => format!("restores {cluster} to {}", backup_with_keys(backup)),
+        (Some(Kept::Snapshot { path: Some(path) }), _)
+            if plan.is_simulated() && path.starts_with(SIMULATED_DIR) =>
+        {
+            format!("restores {cluster} to a backup (only the real plan shows which)")
+        }
+        (Some(Kept::Snapshot { path: Some(path) }), _) => {
+            format!("restores {cluster} to {path}")
+        }
+        _ => format!("restores {cluster} to a snapshot"),
+    })
 }
 
 /// Whether the snapshot is known to be from another cluster.
@@ -228,17 +207,11 @@ pub(super) fn restores_other_cluster(plan: &Plan) -> bool {
 }
 
 fn backup_with_keys(backup: &RestoredBackup) -> String {
-    format!(
-        "{}, with {}",
-        backup_name(backup),
-        counted(backup.keys, "key")
-    )
+    format!("{}, with {}", backup_name(backup), counted(backup.keys, "key"))
 }
 
 pub(super) fn backup_name(backup: &RestoredBackup) -> String {
-    let taken = backup
-        .taken_s
-        .and_then(|seconds| Timestamp::from_second(seconds).ok());
+    let taken = backup.taken_s.and_then(|seconds| Timestamp::from_second(seconds).ok());
     let name = match taken.zip(backup.age_s) {
         Some((taken, age_s)) => format!(
             "the backup of {} UTC, {} old",
@@ -258,15 +231,11 @@ fn membership(work: &Work<'_>, naming: Naming) -> Option<String> {
     let (mut new_urls, mut old_urls) = (Vec::new(), Vec::new());
     let actions = work.actions.iter().map(|one| &one.planned.action);
     for resource in actions.flat_map(|action| action.resources()) {
-        if let Resource::Cluster(ClusterChange::AddMember {
-            name, peer_urls, ..
-        }) = resource
-        {
+        if let Resource::Cluster(ClusterChange::AddMember { name, peer_urls, .. }) = resource {
             added.push(name.clone());
             new_urls.extend_from_slice(peer_urls);
-        } else if let Resource::Cluster(ClusterChange::RemoveMember {
-            name, peer_urls, ..
-        }) = resource
+        } else if let Resource::Cluster(ClusterChange::RemoveMember { name, peer_urls, .. }) =
+            resource
         {
             removed.push(name.clone());
             old_urls.extend_from_slice(peer_urls);
@@ -299,13 +268,10 @@ fn membership(work: &Work<'_>, naming: Naming) -> Option<String> {
 /// Archives, packages and images are installed by different actions, so the guards name the version.
 fn version(work: &Work<'_>, naming: Naming) -> Option<String> {
     let plan = work.plan;
-    let restarted = work
-        .first_actions()
-        .filter(|one| plan.planned_member_change(one.work).is_some());
+    let restarted =
+        work.first_actions().filter(|one| plan.planned_member_change(one.work).is_some());
     let mut hosts: BTreeSet<_> = restarted.map(|one| &one.work.host).collect();
-    let ensured = plan
-        .guards()
-        .filter(|guard| guard.within_ms.is_some() && !guard.negated);
+    let ensured = plan.guards().filter(|guard| guard.within_ms.is_some() && !guard.negated);
     let mut versions = Vec::from_iter(ensured.filter_map(|planned| match &planned.guard {
         Guard::VersionRuns { version, .. } => Some(version.clone()),
         _ => None,
@@ -321,10 +287,8 @@ fn version(work: &Work<'_>, naming: Naming) -> Option<String> {
         Naming::Named => host_list(&hosts),
         Naming::Anonymous => counted(hosts.len() as u64, "member"),
     };
-    let old: BTreeSet<_> = hosts
-        .iter()
-        .filter_map(|host| Version::parse(before.get(*host)?))
-        .collect();
+    let old: BTreeSet<_> =
+        hosts.iter().filter_map(|host| Version::parse(before.get(*host)?)).collect();
     let from = and_list(&old.iter().map(Version::to_string).collect::<Vec<_>>());
     let mut text = match old.last() {
         None => format!("restarts {members} with etcd {new}"),
@@ -361,11 +325,7 @@ fn new_urls(work: &Work<'_>, naming: Naming) -> Option<String> {
             && member.may_move
             && is_restarted
         {
-            urls.push(format!(
-                "client URL {} -> {}",
-                old.client_url(),
-                member.client_url()
-            ));
+            urls.push(format!("client URL {} -> {}", old.client_url(), member.client_url()));
         }
         for one in own() {
             let old = one.planned.undo.iter().find_map(peer_urls);
@@ -384,10 +344,9 @@ fn new_urls(work: &Work<'_>, naming: Naming) -> Option<String> {
 
 fn peer_urls(action: &Action) -> Option<String> {
     match action {
-        Action::ChangeCluster {
-            change: ClusterChange::UpdateMember { peer_urls, .. },
-            ..
-        } => Some(peer_urls.join(",")),
+        Action::ChangeCluster { change: ClusterChange::UpdateMember { peer_urls, .. }, .. } => {
+            Some(peer_urls.join(","))
+        }
         _ => None,
     }
 }
@@ -399,11 +358,8 @@ mod tests {
     #[test]
     fn says_when_the_cluster_survives_fewer_failures() {
         let text = |before: (usize, usize), after| {
-            let [before, after] = [before, after].map(|(healthy, voters)| Quorum {
-                voters,
-                healthy,
-                unknown: 0,
-            });
+            let [before, after] =
+                [before, after].map(|(healthy, voters)| Quorum { voters, healthy, unknown: 0 });
             fewer_failures(before, after).unwrap_or_default()
         };
         assert!(text((3, 3), (1, 1)).contains("can't survive"));

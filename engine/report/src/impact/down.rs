@@ -33,8 +33,7 @@ const STOP_WITH_WATCHES_S: u64 = 7;
 pub(super) fn lowest_quorum(plan: &Plan) -> Option<Quorum> {
     let steps = plan.step_quorums().into_iter().map(|step| step.lowest);
     let all = [plan.quorum_before].into_iter().chain(steps);
-    all.filter(|state| state.voters > 0)
-        .min_by_key(|state| (state.holds(), state.healthy))
+    all.filter(|state| state.voters > 0).min_by_key(|state| (state.holds(), state.healthy))
 }
 
 /// The statement, and the milliseconds without quorum if they are known.
@@ -42,19 +41,12 @@ pub(super) fn predict(work: &Work<'_>) -> Measured {
     let (plan, steps) = (work.plan, work.plan.step_quorums());
     let before = plan.quorum_before;
     if starts_without_cluster(plan) {
-        let why = if creates_cluster(plan) {
-            "there is no cluster yet"
-        } else {
-            absence(plan)
-        };
+        let why = if creates_cluster(plan) { "there is no cluster yet" } else { absence(plan) };
         let text = format!("{NOT_AT_ALL}: {why}");
         return (Statement::new(Tone::Good, text), Some(0));
     }
     let was_down = before.voters > 0 && before.is_lost();
-    match steps
-        .iter()
-        .position(|step| step.lowest.voters > 0 && step.lowest.is_lost())
-    {
+    match steps.iter().position(|step| step.lowest.voters > 0 && step.lowest.is_lost()) {
         _ if is_down_anyway(work) => without_outage(work, None),
         _ if was_down || rebuilds_unseen_cluster(plan) => {
             with_outage(work, outage(plan, &steps, None))
@@ -118,11 +110,7 @@ fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> Measur
     let length = match (&forecast.backup, forecast.rehearsal) {
         (Some(backup), Some(rehearsal)) => {
             let size = match backup.size.abs_diff(rehearsal.size) > (backup.size / 5).max(1 << 20) {
-                true => format!(
-                    " (with {}, not {})",
-                    bytes(rehearsal.size),
-                    bytes(backup.size)
-                ),
+                true => format!(" (with {}, not {})", bytes(rehearsal.size), bytes(backup.size)),
                 false => String::new(),
             };
             let (took, day) = (duration(rehearsal.took_ms), day(rehearsal.at_s));
@@ -137,10 +125,7 @@ fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> Measur
         _ => " (duration unknown)".to_owned(),
     };
     let estimate = forecast.rehearsal.map(|rehearsal| rehearsal.took_ms);
-    (
-        Statement::new(Tone::Bad, format!("{period}{length}")),
-        estimate,
-    )
+    (Statement::new(Tone::Bad, format!("{period}{length}")), estimate)
 }
 
 /// Whether there is no quorum, and the work neither stops nor starts a member.
@@ -185,20 +170,12 @@ pub(super) fn without_outage(work: &Work<'_>, lowest: Option<Quorum>) -> Measure
             "Kubernetes' API {steps}, unless it also runs on hosts outside this run; etcd: {}",
             statement.text
         );
-        statement = Statement::new(
-            if statement.tone == Tone::Bad {
-                Tone::Bad
-            } else {
-                Tone::Warn
-            },
-            text,
-        );
+        statement =
+            Statement::new(if statement.tone == Tone::Bad { Tone::Bad } else { Tone::Warn }, text);
     }
     let stranded: Vec<_> = plan.forecast.stranded_api_servers.iter().collect();
     if !stranded.is_empty()
-        && work
-            .steps_with(|one| one.planned.action.removed_member().is_some())
-            .is_some()
+        && work.steps_with(|one| one.planned.action.removed_member().is_some()).is_some()
     {
         let text = format!(
             "the API server on {}, until its `--etcd-servers` lists a member that stays; etcd: {}",
@@ -237,10 +214,7 @@ fn with_side_effects(work: &Work<'_>, (mut statement, outage_ms): Measured) -> M
     };
     let is_covered = |one: &PlacedAction<'_>| {
         let step = one.step;
-        let affected = step
-            .work
-            .iter()
-            .filter(|work| plan.side_effect(step, &work.host).is_some());
+        let affected = step.work.iter().filter(|work| plan.side_effect(step, &work.host).is_some());
         let at_once = match step.strategy {
             Strategy::Parallel => affected.count(),
             Strategy::Rolling { batch } => affected.count().min(batch),
@@ -262,10 +236,7 @@ fn with_side_effects(work: &Work<'_>, (mut statement, outage_ms): Measured) -> M
 fn while_quorum_holds(work: &Work<'_>, lowest: Option<Quorum>) -> Measured {
     let plan = work.plan;
     let pauses = work.steps_touching(|resource| {
-        matches!(
-            resource,
-            Resource::Cluster(ClusterChange::Defragment { .. })
-        )
+        matches!(resource, Resource::Cluster(ClusterChange::Defragment { .. }))
     });
     let text = match (lowest.filter(|lowest| lowest.holds()), pauses) {
         (Some(lowest), Some(steps))
@@ -275,14 +246,7 @@ fn while_quorum_holds(work: &Work<'_>, lowest: Option<Quorum>) -> Measured {
             return (Statement::new(Tone::Bad, text), None);
         }
         (_, Some(_)) => format!("{NOT_AT_ALL}; a member doesn't respond while it is defragmented"),
-        (
-            Some(Quorum {
-                healthy,
-                voters,
-                unknown: 0,
-            }),
-            _,
-        ) if healthy < voters => {
+        (Some(Quorum { healthy, voters, unknown: 0 }), _) if healthy < voters => {
             format!("{NOT_AT_ALL}; at least {healthy} of {voters} members stay up")
         }
         _ => NOT_AT_ALL.to_owned(),
@@ -293,26 +257,18 @@ fn while_quorum_holds(work: &Work<'_>, lowest: Option<Quorum>) -> Measured {
 /// When all API servers that the plan knows of are stopped: `in step 2`, or `from step 2 until step 5`.
 fn without_api_server(work: &Work<'_>) -> Option<String> {
     let states = |host: &HostWork| -> Vec<ServiceState> {
-        let services = host
-            .actions
-            .iter()
-            .filter_map(|planned| planned.action.service_state());
+        let services = host.actions.iter().filter_map(|planned| planned.action.service_state());
         services
             .filter(|(name, _)| name.trim_end_matches(".service") == "kube-apiserver")
             .map(|(_, state)| state)
             .collect()
     };
     let all = work.plan.all_steps().flat_map(|step| &step.work);
-    let hosts: BTreeSet<_> = all
-        .filter(|host| !states(host).is_empty())
-        .map(|host| &host.host)
-        .collect();
+    let hosts: BTreeSet<_> =
+        all.filter(|host| !states(host).is_empty()).map(|host| &host.host).collect();
     let stops_all = |one: &PlacedAction<'_>| {
-        let is_stopped = |host: &&HostWork| {
-            states(host)
-                .iter()
-                .any(|state| *state != ServiceState::Running)
-        };
+        let is_stopped =
+            |host: &&HostWork| states(host).iter().any(|state| *state != ServiceState::Running);
         let stays_stopped = states(one.work).last() == Some(&ServiceState::Stopped);
         let at_once = match one.step.strategy {
             Strategy::Rolling { batch } if !stays_stopped => batch,
@@ -331,10 +287,7 @@ fn without_api_server(work: &Work<'_>) -> Option<String> {
         return Some(format!("in {steps}"));
     }
     let number = |one: &PlacedAction<'_>| work.plan.shown_number(one.step.number);
-    let mut later = work
-        .actions
-        .iter()
-        .filter(|one| one.step.number > first.step.number);
+    let mut later = work.actions.iter().filter(|one| one.step.number > first.step.number);
     let start = later.find(|one| states(one.work).contains(&ServiceState::Running));
     Some(match start {
         Some(start) => format!("from step {} until step {}", number(first), number(start)),
@@ -345,10 +298,7 @@ fn without_api_server(work: &Work<'_>) -> Option<String> {
 /// The clients that lose the cluster although it keeps quorum.
 fn refused_clients(work: &Work<'_>) -> Option<&'static str> {
     let tls = work.steps_with_work(|one| {
-        work.plan
-            .members
-            .get(&one.work.host)
-            .is_some_and(|member| member.switches_to_tls)
+        work.plan.members.get(&one.work.host).is_some_and(|member| member.switches_to_tls)
             && work.plan.planned_member_change(one.work).is_some()
     });
     let logins =

@@ -41,10 +41,7 @@ impl LostEndpoints {
             urls.push(lost);
             voters += usize::from(!member.is_learner);
         }
-        Self {
-            urls,
-            are_all: voters > 0 && voters >= plan.quorum_before.voters,
-        }
+        Self { urls, are_all: voters > 0 && voters >= plan.quorum_before.voters }
     }
 
     fn list(&self) -> String {

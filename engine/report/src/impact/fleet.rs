@@ -54,25 +54,15 @@ fn sum(
     let Some(((tone, _), _)) = kinds.first() else {
         return Statement::new(Tone::Good, if_empty);
     };
-    let shown = kinds
-        .iter()
-        .take(MAX_KINDS)
-        .map(|((_, text), names)| match names.len() {
-            count @ 2.. if count == clusters.len() => format!("all {count} clusters: {text}"),
-            ..=3 => format!("{}: {text}", name_list(names, 3)),
-            count => format!("{count} clusters: {text}"),
-        });
+    let shown = kinds.iter().take(MAX_KINDS).map(|((_, text), names)| match names.len() {
+        count @ 2.. if count == clusters.len() => format!("all {count} clusters: {text}"),
+        ..=3 => format!("{}: {text}", name_list(names, 3)),
+        count => format!("{count} clusters: {text}"),
+    });
     let mut texts = Vec::from_iter(shown);
-    let others: usize = kinds
-        .iter()
-        .skip(MAX_KINDS)
-        .map(|(_, names)| names.len())
-        .sum();
+    let others: usize = kinds.iter().skip(MAX_KINDS).map(|(_, names)| names.len()).sum();
     if others > 0 {
-        texts.push(format!(
-            "For {} more, see the plans",
-            count_clusters(others)
-        ));
+        texts.push(format!("For {} more, see the plans", count_clusters(others)));
     }
     Statement::new(*tone, texts.join(". "))
 }

@@ -12,11 +12,7 @@ impl Impact {
         }
         let mut names: Vec<_> = later.iter().map(|run| run.runbook.clone()).collect();
         let verb = if names.len() == 1 { "is" } else { "are" };
-        let confirmed = if later.iter().all(|run| run.asks) {
-            " and confirmed"
-        } else {
-            ""
-        };
+        let confirmed = if later.iter().all(|run| run.asks) { " and confirmed" } else { "" };
         let does = format!(
             "{}; then {}, which {verb} planned{confirmed} afterward",
             self.does.text,

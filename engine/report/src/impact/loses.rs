@@ -105,10 +105,7 @@ fn resource_loss(resource: Resource<'_>) -> Option<Part> {
 /// One part each for all deletions, all puts and all restores of keys.
 fn replaced_keys(writes: &[&KeyRestore]) -> Vec<Part> {
     let count = |is_kind: fn(&KeyRestore) -> bool, write| {
-        let keys = writes
-            .iter()
-            .filter(|one| is_kind(one))
-            .flat_map(|one| &one.keys);
+        let keys = writes.iter().filter(|one| is_kind(one)).flat_map(|one| &one.keys);
         keys.filter(|key| key.write == write).count() as u64
     };
     let mut parts = Vec::new();
@@ -117,10 +114,7 @@ fn replaced_keys(writes: &[&KeyRestore]) -> Vec<Part> {
     if deleted > 0 {
         let mut text = counted(deleted, "key");
         if leased > 0 {
-            text += &format!(
-                " ({} with a lease, which no undo puts back)",
-                grouped(leased)
-            );
+            text += &format!(" ({} with a lease, which no undo puts back)", grouped(leased));
         }
         parts.push((Statement::new(Tone::Bad, text), Some(deleted)));
     }
@@ -187,17 +181,14 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
         Some(KeyCount::Unknown { .. }) | None => None,
     };
     let later = includes_later_writes(plan).then_some("any write after this plan");
-    let only_on_lacking = || {
-        uncounted(format!(
-            "any writes that are only on {lacking} (not counted)"
-        ))
-    };
+    let only_on_lacking =
+        || uncounted(format!("any writes that are only on {lacking} (not counted)"));
     let left_out = left_out_voter_loss(plan, &stake);
     let mut parts = match stake.kept {
         Kept::Nothing => vec![uncounted(all_keys(work))],
-        Kept::Snapshot { .. } => restore_loss(plan, !lacking.is_empty(), &more, later)
-            .into_iter()
-            .collect(),
+        Kept::Snapshot { .. } => {
+            restore_loss(plan, !lacking.is_empty(), &more, later).into_iter().collect()
+        }
         Kept::Survivor { ref host, .. } => match (counted, later) {
             (Some(loss), _) => survivor_losses(host, loss, later),
             (None, Some(later)) if lacking.is_empty() => vec![uncounted(later.to_owned())],
@@ -251,28 +242,18 @@ fn left_out_voter_loss(plan: &Plan, stake: &Stake) -> Option<Part> {
 
 /// `lost_keys` only counts the keys of the v3 API.
 fn v2_loss(plan: &Plan) -> Option<Part> {
-    let keys = plan
-        .requires
-        .iter()
-        .find_map(|planned| match &planned.guard {
-            Guard::Harmless {
-                harm: Harm::V2Keys { .. },
-            } => Some("all keys"),
-            Guard::Harmless {
-                harm: Harm::UnreadV2Keys { .. },
-            } => Some("any keys"),
-            _ => None,
-        })?;
+    let keys = plan.requires.iter().find_map(|planned| match &planned.guard {
+        Guard::Harmless { harm: Harm::V2Keys { .. } } => Some("all keys"),
+        Guard::Harmless { harm: Harm::UnreadV2Keys { .. } } => Some("any keys"),
+        _ => None,
+    })?;
     let text = format!("{keys} of the v2 API");
     Some((Statement::new(Tone::Bad, text), Some(0)))
 }
 
 /// After a split brain, a key that only the survivor has may be new there, or deleted on the other side.
 fn survivor_losses(host: &HostName, loss: &KeyLoss, later: Option<&str>) -> Vec<Part> {
-    let lost = KeyLoss {
-        deleted: 0,
-        ..loss.clone()
-    };
+    let lost = KeyLoss { deleted: 0, ..loss.clone() };
     let mut parts: Vec<_> = of_keys(&lost, later).into_iter().collect();
     if loss.deleted > 0 {
         let text = format!(
@@ -286,16 +267,8 @@ fn survivor_losses(host: &HostName, loss: &KeyLoss, later: Option<&str>) -> Vec<
 
 /// Without a salvaged survivor, whose losses are named.
 fn lacking_hosts(plan: &Plan, stake: &Stake) -> String {
-    let lacking = plan
-        .losses
-        .iter()
-        .filter(|loss| loss.lacks.is_some())
-        .map(|loss| &loss.host);
-    host_list(
-        &lacking
-            .filter(|host| !stake.keeps_holes_of(host, plan))
-            .collect::<Vec<_>>(),
-    )
+    let lacking = plan.losses.iter().filter(|loss| loss.lacks.is_some()).map(|loss| &loss.host);
+    host_list(&lacking.filter(|host| !stake.keeps_holes_of(host, plan)).collect::<Vec<_>>())
 }
 
 /// None if nothing is lost, or if `more` says all that is.
@@ -307,13 +280,7 @@ fn restore_loss(plan: &Plan, has_gap: bool, more: &[Part], later: Option<&str>) 
             return Some(other_cluster_loss(loss, later));
         }
         (Some(KeyCount::Counted(loss)), _) => return of_keys(loss, later),
-        (
-            Some(KeyCount::Unknown {
-                why,
-                total: Some(total),
-            }),
-            _,
-        ) => {
+        (Some(KeyCount::Unknown { why, total: Some(total) }), _) => {
             format!("{}; the cluster has {} now", unknown(why), grouped(*total))
         }
         (Some(KeyCount::Unknown { why, .. }), _) => unknown(why),
@@ -340,10 +307,7 @@ fn other_cluster_loss(loss: &KeyLoss, later: Option<&str>) -> Part {
         counted(total, "key")
     );
     text.extend(later.map(|later| format!(", and {later}")));
-    (
-        Statement::new(Tone::Bad, text),
-        loss.incomplete.is_none().then_some(total),
-    )
+    (Statement::new(Tone::Bad, text), loss.incomplete.is_none().then_some(total))
 }
 
 /// A write may also lie where no one has looked, so this names the copies that were compared.
@@ -381,10 +345,7 @@ fn other_copy_loss(plan: &Plan, CountedCopy { name, keys }: &CountedCopy) -> Opt
         }
         KeyCount::Unknown { .. } => return None,
     };
-    Some((
-        Statement::new(tone, format!("compared with {name}: {text}")),
-        None,
-    ))
+    Some((Statement::new(tone, format!("compared with {name}: {text}")), None))
 }
 
 /// One part for each reason why the keys of copies weren't counted.
@@ -397,9 +358,7 @@ fn uncounted_copies(copies: &[CountedCopy]) -> Vec<Part> {
     }
     let describe = |(why, names): (&str, Vec<&str>)| {
         let places = names.join(" or in ");
-        uncounted(format!(
-            "any writes that are only in {places} (not counted; {why})"
-        ))
+        uncounted(format!("any writes that are only in {places} (not counted; {why})"))
     };
     names.into_iter().map(describe).collect()
 }
@@ -409,19 +368,10 @@ fn user_losses(loss: &UserLoss) -> Vec<Part> {
     let named = |names: &BTreeSet<String>, noun: &str| {
         let mut shown: Vec<_> = names.iter().take(MOST_NAMES).map(String::as_str).collect();
         shown.extend((names.len() > MOST_NAMES).then_some("..."));
-        (!names.is_empty()).then(|| {
-            format!(
-                "{} ({})",
-                counted(names.len() as u64, noun),
-                shown.join(", ")
-            )
-        })
+        (!names.is_empty())
+            .then(|| format!("{} ({})", counted(names.len() as u64, noun), shown.join(", ")))
     };
-    let verb = if loss.deleted_users.len() == 1 {
-        "comes"
-    } else {
-        "come"
-    };
+    let verb = if loss.deleted_users.len() == 1 { "comes" } else { "come" };
     let texts = [
         named(&loss.users, "user"),
         named(&loss.roles, "role"),
@@ -430,13 +380,9 @@ fn user_losses(loss: &UserLoss) -> Vec<Part> {
         named(&loss.changed_roles, "role").map(|roles| format!("any newer permission of {roles}")),
         named(&loss.deleted_users, "deleted user").map(|users| format!("{users} {verb} back")),
     ];
-    let unread = loss
-        .unread
-        .iter()
-        .map(|copy| format!("the users of {copy} were not counted"));
+    let unread = loss.unread.iter().map(|copy| format!("the users of {copy} were not counted"));
     let all = texts.into_iter().flatten().chain(unread);
-    all.map(|text| (Statement::new(Tone::Bad, text), Some(0)))
-        .collect()
+    all.map(|text| (Statement::new(Tone::Bad, text), Some(0))).collect()
 }
 
 /// `later` names the writes that are lost although they couldn't be counted yet. None if the
@@ -457,10 +403,7 @@ fn of_keys(loss: &KeyLoss, later: Option<&str>) -> Option<Part> {
         (loss.leased, counted(loss.leased, "leased key")),
     ];
     let total: u64 = kinds.iter().map(|(count, _)| count).sum();
-    let lost = kinds
-        .into_iter()
-        .filter(|(count, _)| *count > 0)
-        .map(|(_, text)| text);
+    let lost = kinds.into_iter().filter(|(count, _)| *count > 0).map(|(_, text)| text);
     let lost = and_list(&Vec::from_iter(lost.chain(later.map(str::to_owned))));
     let (tone, lost) = match (total, &loss.incomplete) {
         (0, Some(why)) => {
@@ -476,10 +419,7 @@ fn of_keys(loss: &KeyLoss, later: Option<&str>) -> Option<Part> {
     if texts.is_empty() {
         return None;
     }
-    Some((
-        Statement::new(tone, texts.join("; ")),
-        loss.incomplete.is_none().then_some(total),
-    ))
+    Some((Statement::new(tone, texts.join("; ")), loss.incomplete.is_none().then_some(total)))
 }
 
 #[cfg(test)]
@@ -490,18 +430,12 @@ mod tests {
     fn copies_that_were_not_counted_for_one_reason_share_a_part() {
         let copy = |name: &str| CountedCopy {
             name: name.to_owned(),
-            keys: KeyCount::Unknown {
-                why: "too large".to_owned(),
-                total: None,
-            },
+            keys: KeyCount::Unknown { why: "too large".to_owned(), total: None },
         };
         let (line, keys) = worst_first(uncounted_copies(&[copy("a:/x"), copy("b:/y")]));
         assert_eq!(
             (&*line.text, keys),
-            (
-                "any writes that are only in a:/x or in b:/y (not counted; too large)",
-                None
-            )
+            ("any writes that are only in a:/x or in b:/y (not counted; too large)", None)
         );
     }
 

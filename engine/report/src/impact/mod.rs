@@ -45,10 +45,7 @@ pub struct Statement {
 
 impl Statement {
     fn new(tone: Tone, text: impl Into<String>) -> Self {
-        Self {
-            text: text.into(),
-            tone,
-        }
+        Self { text: text.into(), tone }
     }
 
     fn unknown(why: &str) -> Self {
@@ -56,9 +53,7 @@ impl Statement {
     }
 
     fn depends_on_program(steps: &str) -> Self {
-        Self::unknown(&format!(
-            "it depends on the runbook's own shell command in {steps}"
-        ))
+        Self::unknown(&format!("it depends on the runbook's own shell command in {steps}"))
     }
 
     fn with_doubt(self, doubt: &str) -> Self {
@@ -139,12 +134,7 @@ impl Impact {
     }
 
     pub(crate) fn lines(&self) -> [(&'static str, &Statement); 4] {
-        [
-            ("Does", &self.does),
-            ("Down", &self.down),
-            ("Loses", &self.loses),
-            ("Undo", &self.undo),
-        ]
+        [("Does", &self.does), ("Down", &self.down), ("Loses", &self.loses), ("Undo", &self.undo)]
     }
 
     /// For a terminal.
@@ -167,11 +157,7 @@ impl Impact {
         const LABEL_WIDTH: usize = 7;
         let mut out = String::new();
         for &(mut label, statement) in lines {
-            let text = wrap(
-                &escape(&statement.text),
-                style.width.saturating_sub(LABEL_WIDTH),
-                "",
-            );
+            let text = wrap(&escape(&statement.text), style.width.saturating_sub(LABEL_WIDTH), "");
             // Pagers end a color at the end of its line.
             for line in text.lines() {
                 let label = style.bold(pad(std::mem::take(&mut label), LABEL_WIDTH));
@@ -203,11 +189,7 @@ impl<'p> Work<'p> {
                 let all = work.actions.iter().enumerate();
                 let wanted =
                     all.filter(|(at, planned)| planned.may_change() && is_wanted(step, work, *at));
-                actions.extend(wanted.map(|(_, planned)| PlacedAction {
-                    step,
-                    work,
-                    planned,
-                }));
+                actions.extend(wanted.map(|(_, planned)| PlacedAction { step, work, planned }));
             }
         }
         Self { plan, actions }
@@ -232,12 +214,8 @@ impl<'p> Work<'p> {
     fn name_steps<'a>(&self, found: impl Iterator<Item = &'a PlacedAction<'a>>) -> Option<String> {
         let mut numbers = Vec::from_iter(found.map(|one| one.step.number));
         numbers.dedup();
-        let shown = Vec::from_iter(
-            numbers
-                .iter()
-                .take(6)
-                .map(|n| self.plan.shown_number(*n).to_string()),
-        );
+        let shown =
+            Vec::from_iter(numbers.iter().take(6).map(|n| self.plan.shown_number(*n).to_string()));
         match numbers.len() {
             0 => None,
             1 => Some(format!("step {}", shown[0])),
@@ -291,9 +269,5 @@ fn grouped(number: u64) -> String {
 
 /// `1 key`, `48,210 keys`.
 pub(crate) fn counted(number: u64, noun: &str) -> String {
-    format!(
-        "{} {noun}{}",
-        grouped(number),
-        if number == 1 { "" } else { "s" }
-    )
+    format!("{} {noun}{}", grouped(number), if number == 1 { "" } else { "s" })
 }

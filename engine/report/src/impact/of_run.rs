@@ -57,10 +57,8 @@ impl Impact {
         };
         let (down, outage_ms) = measured_outage(tracker, &started);
         let (mut loses, mut lost_keys) = loses::describe(&in_effect);
-        let has_ended = matches!(
-            tracker.end,
-            Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. })
-        );
+        let has_ended =
+            matches!(tracker.end, Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. }));
         if loses.tone == Tone::Bad && !has_ended {
             loses.text.insert_str(0, "once it is finished: ");
             lost_keys = None;
@@ -109,14 +107,8 @@ fn measured_outage(tracker: &Tracker, work: &Work<'_>) -> (Statement, Option<u64
         false if seen.is_upper_bound => ("at most ", ""),
         false => ("", ""),
     };
-    let text = format!(
-        "{start} without quorum for {bound}{}{end}",
-        duration(outage_ms)
-    );
-    (
-        Statement::new(Tone::Bad, text),
-        (!seen.is_down()).then_some(outage_ms),
-    )
+    let text = format!("{start} without quorum for {bound}{}{end}", duration(outage_ms));
+    (Statement::new(Tone::Bad, text), (!seen.is_down()).then_some(outage_ms))
 }
 
 fn undo_now(tracker: &Tracker, work: &Work<'_>) -> Statement {

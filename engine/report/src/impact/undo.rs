@@ -10,14 +10,10 @@ use crate::review::Tone;
 pub(super) fn predict(work: &Work<'_>) -> Statement {
     let plan = work.plan;
     let is_reversible = |item: &&PlanItem| !matches!(item, PlanItem::Irreversible { .. });
-    let first_final = plan
-        .items
-        .iter()
-        .skip_while(is_reversible)
-        .find_map(|item| match item {
-            PlanItem::Step(step) if step.skipped.is_none() => Some(step.number),
-            _ => None,
-        });
+    let first_final = plan.items.iter().skip_while(is_reversible).find_map(|item| match item {
+        PlanItem::Step(step) if step.skipped.is_none() => Some(step.number),
+        _ => None,
+    });
     let limit = match first_final {
         Some(number) => format!(" until step {} starts", plan.shown_number(number)),
         None if !plan.items.iter().all(|item| is_reversible(&item)) => {
@@ -83,18 +79,14 @@ pub(super) fn describe(
     }
     let ending = if undone.is_some() { if_possible } else { "" };
     let (tone, mut text) = match (undone, permanent) {
-        (None, Some(steps)) => (
-            Tone::Bad,
-            format!("not possible: there is no undo for {steps}"),
-        ),
+        (None, Some(steps)) => (Tone::Bad, format!("not possible: there is no undo for {steps}")),
         (None, None) => {
             let why = work.plan.point_of_no_return(1).unwrap_or_default();
             (Tone::Bad, format!("not possible: {why}"))
         }
-        (Some(_), Some(steps)) => (
-            Tone::Warn,
-            format!("possible{limit}, except for changes in {steps}"),
-        ),
+        (Some(_), Some(steps)) => {
+            (Tone::Warn, format!("possible{limit}, except for changes in {steps}"))
+        }
         (Some(_), None) if limit.is_empty() => (Tone::Good, "possible".to_owned()),
         (Some(_), None) => (Tone::Warn, format!("possible{limit}")),
     };

@@ -65,9 +65,7 @@ impl<'a> ActionLine<'a> {
         };
         let what = self.what.replace(" pod {host}", " the pod");
         let words = what.split(' ');
-        let words: Vec<_> = words
-            .map(|word| if word == "{host}" { noun } else { word })
-            .collect();
+        let words: Vec<_> = words.map(|word| if word == "{host}" { noun } else { word }).collect();
         self.what = words.join(" ");
         self
     }
@@ -81,20 +79,15 @@ impl<'a> ActionLine<'a> {
 
     /// The same for lines that differ only in their host's name.
     fn key(&self) -> String {
-        let texts = [
-            Some(&self.what),
-            Some(&self.effect),
-            self.program.as_ref(),
-            self.undo.as_ref(),
-        ];
+        let texts =
+            [Some(&self.what), Some(&self.effect), self.program.as_ref(), self.undo.as_ref()];
         let texts = texts.map(|text| text.map(|text| with_host_placeholder(text, self.hosts[0])));
         format!("{} {texts:?}", change_sign(&self.action.change))
     }
 
     fn add_host(&mut self, other: Self) {
         if let [first] = self.hosts[..] {
-            self.texts()
-                .for_each(|text| *text = with_host_placeholder(text, first));
+            self.texts().for_each(|text| *text = with_host_placeholder(text, first));
         }
         self.hosts.extend(other.hosts);
         self.diffs.extend(other.diffs);
@@ -113,10 +106,7 @@ impl<'a> ActionLine<'a> {
 pub fn action_lines<'a>(plan: &Plan, step: &'a PlanStep, detail: Detail) -> Vec<ActionLine<'a>> {
     let mut lines: Vec<(String, ActionLine<'_>)> = Vec::new();
     for work in &step.work {
-        let shown = work
-            .actions
-            .iter()
-            .filter(|action| detail.shows_action(plan, action));
+        let shown = work.actions.iter().filter(|action| detail.shows_action(plan, action));
         let mut of_host =
             Vec::from_iter(shown.map(|action| ActionLine::new(plan, action, &work.host, detail)));
         if !detail.verbose
@@ -142,16 +132,12 @@ pub fn action_lines<'a>(plan: &Plan, step: &'a PlanStep, detail: Detail) -> Vec<
         lines.append(&mut own);
     }
     let lines = lines.into_iter();
-    lines
-        .map(|(_, line)| line.with_hosts_in_words(plan))
-        .collect()
+    lines.map(|(_, line)| line.with_hosts_in_words(plan)).collect()
 }
 
 fn creates(plan: &Plan, host: &HostName, dir: &str) -> bool {
     let work = plan.steps().flat_map(|step| &step.work);
-    let mut actions = work
-        .filter(|work| work.host == *host)
-        .flat_map(|work| &work.actions);
+    let mut actions = work.filter(|work| work.host == *host).flat_map(|work| &work.actions);
     actions.any(|planned| {
         matches!(&planned.action, Action::Directory { path, .. } if path == dir)
             && creates_directory(planned)
@@ -194,33 +180,27 @@ fn effect(plan: &Plan, planned: &PlannedAction, detail: Detail) -> String {
     let (main, more) = planned.change.parts();
     match planned.action.resources().next() {
         Some(
-            Resource::DataDir {
-                change: DataDirChange::Restored(_),
-                ..
-            }
-            | Resource::LocalFile {
-                usage: LocalUse::SavedBackup,
-                ..
-            },
+            Resource::DataDir { change: DataDirChange::Restored(_), .. }
+            | Resource::LocalFile { usage: LocalUse::SavedBackup, .. },
         ) if !detail.verbose && !saves_to_store(planned) => main.unwrap_or(effect).to_owned(),
         // The new name has the ID of the run, which a dry run doesn't know.
-        Some(Resource::DataDir {
-            change: DataDirChange::Archived,
-            ..
-        }) if !detail.verbose && plan.run.starts_with(DRY_RUN) => match effect.split_once(" -> ") {
-            Some((size, _)) => format!("{size}, kept on the host"),
-            None => effect.to_owned(),
-        },
-        Some(Resource::File {
-            state: FileState::Written { .. },
-            ..
-        }) => match changed_file_diff(planned).filter(|diff| has_old_lines(diff)) {
-            Some(diff) if detail.verbose => format!("{}, {effect}", describe_diff(diff)),
-            Some(diff) => {
-                describe_diff(diff) + &more.map_or(String::new(), |more| format!(", {more}"))
+        Some(Resource::DataDir { change: DataDirChange::Archived, .. })
+            if !detail.verbose && plan.run.starts_with(DRY_RUN) =>
+        {
+            match effect.split_once(" -> ") {
+                Some((size, _)) => format!("{size}, kept on the host"),
+                None => effect.to_owned(),
             }
-            None => effect.to_owned(),
-        },
+        }
+        Some(Resource::File { state: FileState::Written { .. }, .. }) => {
+            match changed_file_diff(planned).filter(|diff| has_old_lines(diff)) {
+                Some(diff) if detail.verbose => format!("{}, {effect}", describe_diff(diff)),
+                Some(diff) => {
+                    describe_diff(diff) + &more.map_or(String::new(), |more| format!(", {more}"))
+                }
+                None => effect.to_owned(),
+            }
+        }
         _ => effect.to_owned(),
     }
 }
@@ -254,12 +234,7 @@ pub fn describe_undo(action: &Action) -> String {
         "/data_dir",
         "/line",
     ];
-    Vec::from_iter(
-        names
-            .iter()
-            .filter_map(|name| fields.pointer(name)?.as_str()),
-    )
-    .join(" ")
+    Vec::from_iter(names.iter().filter_map(|name| fields.pointer(name)?.as_str())).join(" ")
 }
 
 fn changed_file_diff(action: &PlannedAction) -> Option<&str> {
@@ -283,10 +258,7 @@ mod tests {
     #[test]
     fn replaces_only_whole_words() {
         let cases = [
-            (
-                "upload pki/etcd1/server.crt",
-                "upload pki/{host}/server.crt",
-            ),
+            ("upload pki/etcd1/server.crt", "upload pki/{host}/server.crt"),
             ("run-etcd1: 3", "run-{host}: 3"),
             ("etcd10 and myetcd1 stay", "etcd10 and myetcd1 stay"),
             ("etcd1etcd1", "etcd1etcd1"),

@@ -33,12 +33,7 @@ pub fn human(plan: &Plan, style: Style, detail: Detail) -> String {
     if detail.verbose && !plan.requires.is_empty() {
         out += &format!("\n{}\n", style.bold("Before anything starts"));
     }
-    let page = Page {
-        plan,
-        numbers: &plan.shown_numbers(),
-        style,
-        detail,
-    };
+    let page = Page { plan, numbers: &plan.shown_numbers(), style, detail };
     out += &page.guards(&plan.requires, "  ");
     out.push('\n');
     let mut shown = fold_repeats(plan, detail);
@@ -59,9 +54,7 @@ struct Page<'p> {
 impl Page<'_> {
     fn guards(self, guards: &[PlannedGuard], margin: &str) -> String {
         let shown = guards.iter().filter(|one| self.detail.shows_guard(one));
-        shown
-            .map(|one| guard(one, self.guard_text(one), self.style, margin))
-            .collect()
+        shown.map(|one| guard(one, self.guard_text(one), self.style, margin)).collect()
     }
 
     /// The reader of a shipped runbook has never seen the variables of the guard that refuses it.
@@ -75,23 +68,14 @@ impl Page<'_> {
 
     /// Wrapped, with its further lines indented.
     fn line(self, margin: &str, text: &str) -> String {
-        wrap(
-            &format!("{margin}{text}"),
-            self.style.width,
-            &format!("{margin}    "),
-        ) + "\n"
+        wrap(&format!("{margin}{text}"), self.style.width, &format!("{margin}    ")) + "\n"
     }
 }
 
 /// The items of a plan from this index on. `quorum` is the cluster's at that point. Nothing is left
 /// out, because the plan was made on another machine.
 pub fn remaining_steps(plan: &Plan, first: usize, quorum: Quorum, style: Style) -> String {
-    let page = Page {
-        plan,
-        numbers: &plan.shown_numbers(),
-        style,
-        detail: Detail::VERBOSE,
-    };
+    let page = Page { plan, numbers: &plan.shown_numbers(), style, detail: Detail::VERBOSE };
     let left = plan.items.get(first..).unwrap_or_default();
     let failure_steps = plan.failure_steps.iter().map(|failure_step| {
         let text = step(page, failure_step, "  ", quorum);
@@ -107,10 +91,7 @@ fn items(page: Page<'_>, items: Vec<Shown<'_>>, mut before: Quorum) -> String {
             Shown::Item(item) => item,
             Shown::Repeat { numbers, text } => {
                 let numbers = numbers + ".";
-                out += &page.line(
-                    margin,
-                    &format!("{numbers:>3} {}", style.bold(escape(&text))),
-                );
+                out += &page.line(margin, &format!("{numbers:>3} {}", style.bold(escape(&text))));
                 continue;
             }
             Shown::Idle(steps) => {
@@ -151,17 +132,9 @@ fn items(page: Page<'_>, items: Vec<Shown<'_>>, mut before: Quorum) -> String {
 
 fn header(plan: &Plan, style: Style, detail: Detail) -> String {
     let fact = |name: &str, text: &str| {
-        wrap(
-            &format!("  {} {text}", pad(name, 11)),
-            style.width,
-            &" ".repeat(14),
-        ) + "\n"
+        wrap(&format!("  {} {text}", pad(name, 11)), style.width, &" ".repeat(14)) + "\n"
     };
-    let title = format!(
-        "{}  {}",
-        style.bold(escape(&plan.runbook)),
-        escape(&plan.about)
-    );
+    let title = format!("{}  {}", style.bold(escape(&plan.runbook)), escape(&plan.about));
     let mut out = assumptions(plan, style) + &wrap(&title, style.width, "  ") + "\n";
     let names: Vec<&HostName> = plan.members.keys().collect();
     // A runbook for other work doesn't look at the members.
@@ -179,20 +152,13 @@ fn header(plan: &Plan, style: Style, detail: Detail) -> String {
     if let Some(text) = size_change(plan) {
         out += &fact("members", &text);
     }
-    for p in plan
-        .parameters
-        .iter()
-        .filter(|p| detail.shows_parameter(plan, p))
-    {
+    for p in plan.parameters.iter().filter(|p| detail.shows_parameter(plan, p)) {
         let from = style.dim(format!("({})", escape(p.from.as_str())));
         let value = escape(&without_made_up_id(plan, &p.value));
         out += &fact(&p.name, &format!("{value}  {from}"));
     }
     if let Some(text) = passed_guards(plan).filter(|_| !detail.verbose) {
-        out += &fact(
-            "guards",
-            &format!("{text}  {}", style.dim("(-v shows everything)")),
-        );
+        out += &fact("guards", &format!("{text}  {}", style.dim("(-v shows everything)")));
     }
     for (program, hosts) in programs_run(plan) {
         out += &format!("  planning ran this on {hosts}:\n");
@@ -218,10 +184,7 @@ fn assumptions(plan: &Plan, style: Style) -> String {
 /// For runs that don't show their plan: which snapshots they use, the warnings, and the four lines
 /// if there is a snapshot.
 pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
-    let valid = view
-        .snapshots
-        .iter()
-        .filter(|(_, facts)| facts.refused.is_empty());
+    let valid = view.snapshots.iter().filter(|(_, facts)| facts.refused.is_empty());
     let lines = valid.map(|(path, _)| format!("  using {}\n", escape(path)));
     let text = lines.collect::<String>() + &warnings(plan, style, Detail::VERBOSE);
     if plan.forecast.backup.is_none() || plan.is_rehearsal() {
@@ -274,10 +237,7 @@ fn size_change(plan: &Plan) -> Option<String> {
 
 fn guard(guard: &PlannedGuard, text: &str, style: Style, margin: &str) -> String {
     let (word, within) = match (guard.within_ms, guard.warn_only) {
-        (Some(ms), _) => (
-            "ensure",
-            format!(" within {}", runbook_model::units::duration(ms)),
-        ),
+        (Some(ms), _) => ("ensure", format!(" within {}", runbook_model::units::duration(ms))),
         (None, true) => ("warn", String::new()),
         (None, false) => ("require", String::new()),
     };
@@ -294,11 +254,7 @@ fn guard(guard: &PlannedGuard, text: &str, style: Style, margin: &str) -> String
     let indentation = format!("{margin}           ");
     let observed = escape(guard.verdict.headline());
     let mut out = wrap(
-        &format!(
-            "{margin}{mark} {word} {}{within}: {}",
-            escape(text),
-            style.dim(observed)
-        ),
+        &format!("{margin}{mark} {word} {}{within}: {}", escape(text), style.dim(observed)),
         style.width,
         &indentation,
     );
@@ -335,23 +291,13 @@ fn guard(guard: &PlannedGuard, text: &str, style: Style, margin: &str) -> String
 }
 
 fn step(page: Page<'_>, step: &PlanStep, margin: &str, before: Quorum) -> String {
-    let Page {
-        plan,
-        numbers,
-        style,
-        detail,
-    } = page;
+    let Page { plan, numbers, style, detail } = page;
     let Some(row) = step_row(plan, numbers, step, detail, None) else {
         return String::new();
     };
-    let number = row
-        .number
-        .map_or("-".to_owned(), |number| format!("{number}."));
-    let title = format!(
-        "{number:>3} {}  {}",
-        style.bold(escape(&row.title)),
-        style.dim(&row.order)
-    );
+    let number = row.number.map_or("-".to_owned(), |number| format!("{number}."));
+    let title =
+        format!("{number:>3} {}  {}", style.bold(escape(&row.title)), style.dim(&row.order));
     let inner = format!("{margin}    ");
     if let Some(reason) = &row.skipped {
         let text = format!("{} {}", style.dim("skipped:"), escape(reason));
@@ -421,10 +367,7 @@ pub(crate) fn describe_order(plan: &Plan, step: &PlanStep, detail: Detail) -> St
         parts.push("rolls back a host that fails".to_owned());
     }
     if detail.verbose {
-        parts.push(format!(
-            "timeout {}",
-            runbook_model::units::duration(step.timeout_ms)
-        ));
+        parts.push(format!("timeout {}", runbook_model::units::duration(step.timeout_ms)));
         if step.skipped.is_some() || plan.shown_number(step.number) != step.number {
             parts.push(format!("position {}", step.number));
         }
@@ -439,10 +382,7 @@ pub(crate) fn describe_order(plan: &Plan, step: &PlanStep, detail: Detail) -> St
     let is_relay = actions().any(|planned| {
         matches!(
             planned.action,
-            Action::ChangeCluster {
-                change: ClusterChange::RemoveMember { .. },
-                ..
-            }
+            Action::ChangeCluster { change: ClusterChange::RemoveMember { .. }, .. }
         )
     }) && actions().all(|planned| !planned.action.is_on_host());
     let on = if is_relay { "through" } else { "on" };
@@ -493,19 +433,10 @@ fn diff_lines(diff: &str, style: Style, margin: &str) -> String {
 
 /// `left_out` names the steps that aren't shown.
 fn footer(page: Page<'_>, left_out: Option<String>) -> String {
-    let Page {
-        plan,
-        style,
-        detail,
-        ..
-    } = page;
+    let Page { plan, style, detail, .. } = page;
     let summary = summarize(plan);
     let failure = describe_on_failure(plan);
-    let then = if plan.failure_steps.is_empty() {
-        ""
-    } else {
-        "; then:"
-    };
+    let then = if plan.failure_steps.is_empty() { "" } else { "; then:" };
     let mut out = String::new();
     for later in &plan.then {
         let text = escape(&super::describe_later_run(later));
@@ -539,12 +470,7 @@ fn footer(page: Page<'_>, left_out: Option<String>) -> String {
 }
 
 fn has_file_diff(planned: &PlannedAction) -> bool {
-    let Change::Changes {
-        diff,
-        unstored_diff,
-        ..
-    } = &planned.change
-    else {
+    let Change::Changes { diff, unstored_diff, .. } = &planned.change else {
         return false;
     };
     let is_file = |resource| matches!(resource, Resource::File { .. });

@@ -17,11 +17,7 @@ pub(crate) fn without_made_up_id(plan: &Plan, text: &str) -> String {
     }
     let data_dirs = plan.members.values().flat_map(|spec| spec.data_dirs());
     let mut stems: Vec<_> = data_dirs.map(|dir| format!("{dir}.")).collect();
-    stems.extend([
-        format!("{}-", plan.cluster),
-        "runbook-".to_owned(),
-        "/run=".to_owned(),
-    ]);
+    stems.extend([format!("{}-", plan.cluster), "runbook-".to_owned(), "/run=".to_owned()]);
     replace_after(&stems, &plan.run, text)
 }
 

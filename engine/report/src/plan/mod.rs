@@ -123,11 +123,7 @@ pub(crate) fn change_effect(change: &Change) -> &str {
 /// `etcd1, etcd2, etcd3`, or the first five `and 4 more`.
 pub fn host_list(names: &[&HostName]) -> String {
     let shown = if names.len() > 6 { 5 } else { names.len() };
-    let mut text = names[..shown]
-        .iter()
-        .map(|h| escape(h.as_str()))
-        .collect::<Vec<_>>()
-        .join(", ");
+    let mut text = names[..shown].iter().map(|h| escape(h.as_str())).collect::<Vec<_>>().join(", ");
     if shown < names.len() {
         text += &format!(" and {} more", names.len() - shown);
     }
@@ -136,12 +132,9 @@ pub fn host_list(names: &[&HostName]) -> String {
 
 /// The programs that ran while the plan was made, each with its hosts.
 pub(crate) fn programs_run(plan: &Plan) -> impl Iterator<Item = (String, String)> {
-    plan.programs_run.iter().map(|(program, hosts)| {
-        (
-            program.to_string(),
-            host_list(&hosts.iter().collect::<Vec<_>>()),
-        )
-    })
+    plan.programs_run
+        .iter()
+        .map(|(program, hosts)| (program.to_string(), host_list(&hosts.iter().collect::<Vec<_>>())))
 }
 
 pub(crate) const SIMULATED: &str = "no host was contacted, and this plan can't be run.";
@@ -194,10 +187,8 @@ fn is_for_hosts_without_etcd(plan: &Plan) -> bool {
 /// Whether this is a first deploy: there is no member on any host, and a step requires that.
 pub fn creates_cluster(plan: &Plan) -> bool {
     let before = plan.quorum_before;
-    let mut guards = plan
-        .steps()
-        .filter(|step| step.skipped.is_none())
-        .flat_map(|step| &step.requires);
+    let mut guards =
+        plan.steps().filter(|step| step.skipped.is_none()).flat_map(|step| &step.requires);
     let covers_all = |guard: &Guard| matches!(guard, Guard::ClusterAbsent { members } if plan.members.keys().all(|host| members.contains(host)));
     let requires_absence = |guard: &PlannedGuard| {
         let is_observed = guard.verdict.prediction().is_none();
@@ -226,8 +217,5 @@ pub(crate) fn describe_quorum(current: Quorum) -> String {
     } else {
         format!("quorum unknown ({needed} needed)")
     };
-    format!(
-        "{}/{} healthy{unknown}, {quorum}",
-        current.healthy, current.voters
-    )
+    format!("{}/{} healthy{unknown}, {quorum}", current.healthy, current.voters)
 }

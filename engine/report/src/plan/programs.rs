@@ -60,9 +60,7 @@ pub(crate) fn without_repeated_script(
     let Some(own) = script(action) else {
         return text;
     };
-    let first = above
-        .iter()
-        .find(|line| script(&line.action.action).as_ref() == Some(&own));
+    let first = above.iter().find(|line| script(&line.action.action).as_ref() == Some(&own));
     match text.strip_suffix(&own).zip(first) {
         Some((start, first)) => {
             format!("{start}# the same script as on {}", host_list(&first.hosts))
@@ -73,23 +71,16 @@ pub(crate) fn without_repeated_script(
 
 fn script(action: &Action) -> Option<String> {
     match action {
-        Action::Shell {
-            script, env, late, ..
-        } => Some(as_written(
-            script.trim_matches('\n').trim_end(),
-            env,
-            &late.inputs,
-        )),
+        Action::Shell { script, env, late, .. } => {
+            Some(as_written(script.trim_matches('\n').trim_end(), env, &late.inputs))
+        }
         _ => None,
     }
 }
 
 /// The lines above a script: its values, and its check.
 fn preamble(action: &Action) -> Option<String> {
-    let Action::Shell {
-        env, check, late, ..
-    } = action
-    else {
+    let Action::Shell { env, check, late, .. } = action else {
         return None;
     };
     let mut text = late.describe();

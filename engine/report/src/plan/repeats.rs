@@ -78,10 +78,7 @@ impl<'p> Rounds<'p> {
             let Some(replaced) = replacements(&first, &self.text(round)) else {
                 break;
             };
-            if found
-                .first()
-                .is_some_and(|known| olds(known) != olds(&replaced))
-            {
+            if found.first().is_some_and(|known| olds(known) != olds(&replaced)) {
                 break;
             }
             found.push(replaced);
@@ -165,10 +162,7 @@ fn olds(replaced: &Replacements) -> Vec<&str> {
 /// None unless a few replacements, each made everywhere, turn the first text into the second.
 fn replacements(first: &str, second: &str) -> Option<Replacements> {
     let words = |text| str::split(text, |c: char| !c.is_alphanumeric() && !"._-".contains(c));
-    let mut pairs: Vec<_> = words(first)
-        .zip(words(second))
-        .filter(|(a, b)| a != b)
-        .collect();
+    let mut pairs: Vec<_> = words(first).zip(words(second)).filter(|(a, b)| a != b).collect();
     pairs.sort_by_key(|(old, _)| old.len());
     let mut found = Replacements::new();
     let apply = |found: &Replacements, text: &str| {
@@ -203,10 +197,7 @@ mod tests {
     #[test]
     fn finds_the_values_of_a_round() {
         let round = |n| format!("Drain etcd{n}: ./vm 10.0.0.{n} && touch done-etcd{n}");
-        assert_eq!(
-            replaced(&round(1), &round(2)).unwrap(),
-            "etcd1>etcd2 10.0.0.1>10.0.0.2"
-        );
+        assert_eq!(replaced(&round(1), &round(2)).unwrap(), "etcd1>etcd2 10.0.0.1>10.0.0.2");
         assert_eq!(replaced("wait", "wait").unwrap(), "");
     }
 

@@ -26,14 +26,8 @@ pub struct Detail {
 }
 
 impl Detail {
-    pub const BRIEF: Self = Self {
-        verbose: false,
-        diff: false,
-    };
-    pub const VERBOSE: Self = Self {
-        verbose: true,
-        diff: false,
-    };
+    pub const BRIEF: Self = Self { verbose: false, diff: false };
+    pub const VERBOSE: Self = Self { verbose: true, diff: false };
 
     /// What a rehearsal leaves out limits what it proves, so those steps stay.
     pub(crate) fn shows_step(self, step: &PlanStep) -> bool {
@@ -66,33 +60,22 @@ impl Detail {
 
     /// The plan with the diffs that the operator has asked for.
     pub fn shown_plan(self, plan: &Plan) -> Cow<'_, Plan> {
-        if self.diff {
-            Cow::Owned(reveal(plan))
-        } else {
-            Cow::Borrowed(plan)
-        }
+        if self.diff { Cow::Owned(reveal(plan)) } else { Cow::Borrowed(plan) }
     }
 
     pub(crate) fn shows_guard(self, guard: &PlannedGuard) -> bool {
         // A reviewer can't look up what the author's own conditions and programs check.
-        let is_own = matches!(
-            guard.guard,
-            Guard::Succeeds { .. } | Guard::Condition { .. }
-        ) && !guard.is_pending_check();
+        let is_own = matches!(guard.guard, Guard::Succeeds { .. } | Guard::Condition { .. })
+            && !guard.is_pending_check();
         self.verbose || is_own || needs_attention(guard) || guard.verdict.table().is_some()
     }
 
     /// A count of lost keys says more than one of revisions, which may have many keys each.
     pub(crate) fn warnings(self, plan: &Plan) -> impl Iterator<Item = &String> {
         let is_counted = matches!(&plan.forecast.keys, Some(KeyCount::Counted(loss)) if loss.incomplete.is_none());
-        let is_loss = |text: &String| {
-            plan.losses
-                .iter()
-                .any(|loss| loss.lacks.as_ref() == Some(text))
-        };
-        plan.warnings
-            .iter()
-            .filter(move |text| self.verbose || !(is_counted && is_loss(text)))
+        let is_loss =
+            |text: &String| plan.losses.iter().any(|loss| loss.lacks.as_ref() == Some(text));
+        plan.warnings.iter().filter(move |text| self.verbose || !(is_counted && is_loss(text)))
     }
 
     /// A default is left out, unless it chose the backup.
@@ -113,8 +96,7 @@ pub(crate) fn checked_guards(plan: &Plan) -> impl Iterator<Item = &PlannedGuard>
     let skipped = plan.all_steps().filter(|step| step.skipped.is_some());
     let skipped =
         Vec::from_iter(skipped.flat_map(|step| step.requires.iter().chain(&step.ensures)));
-    plan.guards()
-        .filter(move |guard| !skipped.iter().any(|other| std::ptr::eq(*other, *guard)))
+    plan.guards().filter(move |guard| !skipped.iter().any(|other| std::ptr::eq(*other, *guard)))
 }
 
 /// `hold now: reachable, disk-free; 9 more are checked during the run`. None if there are no such guards.
@@ -167,10 +149,7 @@ fn guard_names<'p>(texts: impl Iterator<Item = &'p str>) -> Vec<String> {
 fn guard_name(text: &str) -> Option<&str> {
     let (name, arguments) = text.split_at(text.find('(').unwrap_or(text.len()));
     let word = name.strip_prefix("not ").unwrap_or(name);
-    let is_word = !word.is_empty()
-        && word
-            .chars()
-            .all(|c| c.is_alphanumeric() || "-_".contains(c));
+    let is_word = !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || "-_".contains(c));
 
     // Only the last character may close the first parenthesis.
     let mut depth = 0;
@@ -214,12 +193,8 @@ pub(super) fn authors_undo<'a>(
 /// Whether it only creates or removes a file that doesn't outlast the run.
 pub(crate) fn is_temporary(plan: &Plan, action: &Action) -> bool {
     let is_removed = |path| {
-        let removal = Resource::Scratch {
-            path,
-            usage: ScratchUse::Removed,
-        };
-        plan.actions()
-            .any(|later| later.action.resources().any(|one| one == removal))
+        let removal = Resource::Scratch { path, usage: ScratchUse::Removed };
+        plan.actions().any(|later| later.action.resources().any(|one| one == removal))
     };
     action.is_scratch_work(&plan.run)
         && action.resources().all(|resource| match resource {

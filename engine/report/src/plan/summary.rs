@@ -60,9 +60,7 @@ pub fn summarize(plan: &Plan) -> PlanSummary {
     let unmet = checked_guards(plan).filter(|guard| !guard.verdict.holds());
     summary.overridden = unmet.filter(|guard| guard.overridden.is_some()).count();
     let steps = plan.step_quorums();
-    summary.loses_quorum = steps
-        .iter()
-        .any(|step| step.loses_quorum() && !step.in_outage);
+    summary.loses_quorum = steps.iter().any(|step| step.loses_quorum() && !step.in_outage);
     let later = steps.iter().flat_map(|one| &one.step.requires);
     let stopping = later
         .filter(|guard| guard.is_binding() && matches!(*guard.verdict, Verdict::Violated { .. }));
@@ -111,8 +109,7 @@ impl PlanSummary {
             1 => all.push((Tone::Warn, "1 guard OVERRIDDEN".to_owned())),
             count => all.push((Tone::Warn, format!("{count} guards OVERRIDDEN"))),
         }
-        all.into_iter()
-            .reduce(|(tone, text), (_, next)| (tone, format!("{text}, {next}")))
+        all.into_iter().reduce(|(tone, text), (_, next)| (tone, format!("{text}, {next}")))
     }
 
     pub fn sentence(&self) -> String {

@@ -91,15 +91,10 @@ pub(super) fn entries(plan: &Plan, detail: Detail, tracker: Option<&Tracker>) ->
         title: title.to_owned(),
         text: text.to_owned(),
     };
-    let heading = plan
-        .failure_steps
-        .first()
-        .map(|_| mark(Tone::Warn, "Only after a failure", ""));
+    let heading = plan.failure_steps.first().map(|_| mark(Tone::Warn, "Only after a failure", ""));
     let numbers = plan.shown_numbers();
     let entry = |step: &PlanStep| {
-        Some(ReviewEntry::Step(Box::new(step_row(
-            plan, &numbers, step, detail, tracker,
-        )?)))
+        Some(ReviewEntry::Step(Box::new(step_row(plan, &numbers, step, detail, tracker)?)))
     };
     let failure_steps = plan.failure_steps.iter().filter_map(entry);
     // Each round of a run has a result of its own.
@@ -133,11 +128,9 @@ pub(super) fn entries(plan: &Plan, detail: Detail, tracker: Option<&Tracker>) ->
                 PlanItem::Confirm { prompt } => mark(Tone::Warn, "Confirmation", prompt),
                 PlanItem::Irreversible { prompt } => mark(Tone::Bad, "Point of no return", prompt),
                 PlanItem::Ensure(guard) if !detail.shows_guard(guard) => return None,
-                PlanItem::Ensure(guard) => mark(
-                    Tone::Plain,
-                    "Must hold",
-                    &with_time_limit(&guard.text, guard.within_ms),
-                ),
+                PlanItem::Ensure(guard) => {
+                    mark(Tone::Plain, "Must hold", &with_time_limit(&guard.text, guard.within_ms))
+                }
             })
         })
         .chain(left_out.map(|steps| mark(Tone::Plain, "Not shown", &steps)))
@@ -179,17 +172,12 @@ pub(crate) fn step_row(
             .filter(|g| detail.shows_guard(g))
             .map(|g| with_time_limit(&g.text, g.within_ms))
             .collect(),
-        ended: tracker
-            .filter(|_| step.skipped.is_none())
-            .map(|tracker| step_result(step, tracker)),
+        ended: tracker.filter(|_| step.skipped.is_none()).map(|tracker| step_result(step, tracker)),
     })
 }
 
 fn step_result(step: &PlanStep, tracker: &Tracker) -> StepResult {
-    let (status, view) = (
-        StepStatus::new(step, tracker),
-        tracker.steps.get(&step.number),
-    );
+    let (status, view) = (StepStatus::new(step, tracker), tracker.steps.get(&step.number));
     let ended = view.filter(|view| view.end.is_some());
     let hosts = view.map(|view| host_results(view, tracker.is_read_only(step.number)));
     StepResult {
@@ -234,9 +222,7 @@ fn action_row(plan: &Plan, step: &PlanStep, line: &ActionLine<'_>) -> ActionRow 
         program: line.program.clone(),
         undo: line.undo.clone(),
         note: line.note(plan, step),
-        lists_keys: action
-            .resources()
-            .any(|one| matches!(one, Resource::Keys { .. })),
+        lists_keys: action.resources().any(|one| matches!(one, Resource::Keys { .. })),
         diffs: diff_rows(plan, &line.diffs),
     }
 }
@@ -244,11 +230,7 @@ fn action_row(plan: &Plan, step: &PlanStep, line: &ActionLine<'_>) -> ActionRow 
 /// One diff if it's the same on all hosts, else one per host.
 fn diff_rows(plan: &Plan, diffs: &[(&HostName, &str)]) -> Vec<DiffRow> {
     let all_equal = diffs.windows(2).all(|pair| pair[0].1 == pair[1].1);
-    let shown = if all_equal {
-        diffs.len().min(1)
-    } else {
-        diffs.len()
-    };
+    let shown = if all_equal { diffs.len().min(1) } else { diffs.len() };
     diffs[..shown]
         .iter()
         .map(|(host, text)| DiffRow {
@@ -263,9 +245,7 @@ fn diff_rows(plan: &Plan, diffs: &[(&HostName, &str)]) -> Vec<DiffRow> {
 pub(crate) fn diff_size(diff: &str) -> String {
     let count = |sign: char, head: &str| {
         let lines = diff.lines();
-        lines
-            .filter(|l| l.starts_with(sign) && !l.starts_with(head))
-            .count()
+        lines.filter(|l| l.starts_with(sign) && !l.starts_with(head)).count()
     };
     format!("+{} -{}", count('+', "+++ "), count('-', "--- "))
 }

@@ -55,12 +55,7 @@ impl PlacedGuard<'_> {
 /// All guards of the plan, in order.
 pub(super) fn placed_guards(plan: &Plan) -> Vec<PlacedGuard<'_>> {
     let at = |step, last_step, is_require| {
-        move |guard| PlacedGuard {
-            step,
-            last_step,
-            is_require,
-            guard,
-        }
+        move |guard| PlacedGuard { step, last_step, is_require, guard }
     };
     let mut out: Vec<_> = plan.requires.iter().map(at(None, 0, true)).collect();
     let mut last = 0;
@@ -98,11 +93,7 @@ fn planned_row(placed: &PlacedGuard<'_>) -> GuardCheckRow {
         None => guard.verdict.headline(),
     };
     let at_start = placed.is_at_start();
-    let (tone, word) = if at_start {
-        verdict_now(guard)
-    } else {
-        expected_verdict(guard)
-    };
+    let (tone, word) = if at_start { verdict_now(guard) } else { expected_verdict(guard) };
     GuardCheckRow {
         when: placed.when(),
         text: guard.text.clone(),
@@ -159,9 +150,7 @@ pub(super) fn help(guard: &PlannedGuard) -> Vec<String> {
     let texts = [guard.otherwise_for(&guard.verdict), guard.verdict.help()];
     let mut out: Vec<String> = texts.into_iter().flatten().map(str::to_owned).collect();
     if let Some(name) = &guard.override_name {
-        out.push(format!(
-            "to continue anyway: --override {name} --reason TEXT"
-        ));
+        out.push(format!("to continue anyway: --override {name} --reason TEXT"));
     }
     out
 }

@@ -53,10 +53,7 @@ pub(super) fn host_rows(plan: &Plan, tracker: Option<&Tracker>) -> Vec<HostRow> 
             names.push(&work.host);
         }
     }
-    names
-        .iter()
-        .map(|host| host_row(plan, host, tracker))
-        .collect()
+    names.iter().map(|host| host_row(plan, host, tracker)).collect()
 }
 
 fn host_row(plan: &Plan, host: &HostName, tracker: Option<&Tracker>) -> HostRow {
@@ -86,8 +83,7 @@ fn host_row(plan: &Plan, host: &HostName, tracker: Option<&Tracker>) -> HostRow 
         }
         row.changes += changes;
         row.unknown += unknown;
-        row.steps
-            .push(host_step(plan, step, number, host, &work.actions, tracker));
+        row.steps.push(host_step(plan, step, number, host, &work.actions, tracker));
     }
     row.at = numbers.join(", ");
     row

@@ -39,12 +39,7 @@ fn render(template: &'static str, values: Value) -> Result<String, minijinja::Er
     let mut templates = Environment::new();
     templates.set_auto_escape_callback(|_| AutoEscape::Html);
     templates.set_undefined_behavior(UndefinedBehavior::Strict);
-    templates.set_syntax(
-        SyntaxConfig::builder()
-            .trim_blocks(true)
-            .lstrip_blocks(true)
-            .build()?,
-    );
+    templates.set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).build()?);
     templates.add_template("parts", include_str!("parts.html"))?;
     templates.add_template("page", template)?;
     let page = templates.get_template("page")?.render(values)?;

@@ -95,11 +95,7 @@ pub fn failure_markdown(runbook: &str, errors: &str) -> String {
 
 fn page(review: &Review, footer: Option<&Footer>, limits: SectionLimits) -> String {
     let hint = format!("see {}", code(&review.data));
-    let mut sections = Sections {
-        review,
-        hint: &hint,
-        diffs_left: limits.diffs,
-    };
+    let mut sections = Sections { review, hint: &hint, diffs_left: limits.diffs };
     let mut out = sections.head(limits.head);
     out += &sections.failures(limits.failures);
     out += &sections.remaining(limits.other);
@@ -119,9 +115,8 @@ fn page(review: &Review, footer: Option<&Footer>, limits: SectionLimits) -> Stri
 }
 
 fn render_impact(impact: &Impact) -> String {
-    let lines = impact
-        .lines()
-        .map(|(label, line)| format!("- **{label}:** {}\n", prose(&line.text)));
+    let lines =
+        impact.lines().map(|(label, line)| format!("- **{label}:** {}\n", prose(&line.text)));
     lines.concat()
 }
 
@@ -141,10 +136,8 @@ fn render_footer(title: &str, footer: Option<&Footer>) -> String {
     let Some(footer) = footer else {
         return String::new();
     };
-    let mut out = format!(
-        "\n### {title}\n\n{}",
-        code_block("sh", &truncate_command(&footer.command), "")
-    );
+    let mut out =
+        format!("\n### {title}\n\n{}", code_block("sh", &truncate_command(&footer.command), ""));
     if let Some(digest) = &footer.digest {
         out += &format!("\nDigest: {}\n", code(digest));
     }
@@ -178,10 +171,7 @@ impl MarkdownBlock {
 
 impl From<String> for MarkdownBlock {
     fn from(text: String) -> Self {
-        MarkdownBlock {
-            text,
-            diff_bytes: 0,
-        }
+        MarkdownBlock { text, diff_bytes: 0 }
     }
 }
 
@@ -193,11 +183,7 @@ fn join_blocks(
 ) -> MarkdownBlock {
     let total: usize = blocks.iter().map(MarkdownBlock::counted_bytes).sum();
     let count = blocks.len();
-    let limit = if total <= limit {
-        limit
-    } else {
-        limit.saturating_sub(omitted(count).len())
-    };
+    let limit = if total <= limit { limit } else { limit.saturating_sub(omitted(count).len()) };
     let mut out = MarkdownBlock::from(String::new());
     for (index, block) in blocks.into_iter().enumerate() {
         if out.counted_bytes() + block.counted_bytes() > limit {

@@ -134,11 +134,7 @@ pub struct LabeledValue {
 
 impl LabeledValue {
     pub fn new(label: &str, value: impl Into<String>) -> Self {
-        Self {
-            label: label.to_owned(),
-            value: value.into(),
-            is_command: false,
-        }
+        Self { label: label.to_owned(), value: value.into(), is_command: false }
     }
 }
 

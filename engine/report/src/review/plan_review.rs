@@ -25,11 +25,7 @@ pub fn review_plan(plan: &Plan, detail: Detail) -> Review {
         entries: entries::entries(plan, detail, None),
         hosts: hosts::host_rows(plan, None),
         timeline: timeline::plan_timeline(plan),
-        data: PLAN
-            .on("")
-            .operand("...")
-            .option("--format", "json")
-            .to_string(),
+        data: PLAN.on("").operand("...").option("--format", "json").to_string(),
         ..review_base(plan, detail)
     }
 }
@@ -83,11 +79,9 @@ fn verdict(plan: &Plan) -> ReviewVerdict {
     let counts = summarize(plan);
     let summary = counts.sentence();
     let (tone, word, sentence) = match readiness(plan) {
-        Readiness::Converged => (
-            Tone::Good,
-            "nothing to do",
-            plan.converged.clone().unwrap_or_default(),
-        ),
+        Readiness::Converged => {
+            (Tone::Good, "nothing to do", plan.converged.clone().unwrap_or_default())
+        }
         Readiness::Ready => match counts.concerns() {
             Some((Tone::Bad, text)) => (Tone::Bad, "risky", format!("{summary}, {text}")),
             Some((tone, text)) => (tone, "ready", format!("{summary}, {text}")),
@@ -127,17 +121,10 @@ fn verdict(plan: &Plan) -> ReviewVerdict {
 fn facts(plan: &Plan) -> Vec<LabeledValue> {
     let mut facts = cluster_facts(plan);
     if quorum::has_members(plan) {
-        let label = if plan.is_simulated() {
-            "assumed quorum"
-        } else {
-            "quorum now"
-        };
+        let label = if plan.is_simulated() { "assumed quorum" } else { "quorum now" };
         facts.push(LabeledValue::new(label, health_before(plan)));
     }
-    let chosen = plan
-        .parameters
-        .iter()
-        .filter(|p| Detail::BRIEF.shows_parameter(plan, p));
+    let chosen = plan.parameters.iter().filter(|p| Detail::BRIEF.shows_parameter(plan, p));
     facts.extend(
         chosen
             .take(MAX_PARAMETERS)
@@ -149,10 +136,7 @@ fn facts(plan: &Plan) -> Vec<LabeledValue> {
     }
     let later = plan.then.iter().map(describe_later_run);
     facts.extend(later.map(|text| LabeledValue::new("then run", text)));
-    facts.push(LabeledValue::new(
-        "made by",
-        format!("runbook {}", plan.tool),
-    ));
+    facts.push(LabeledValue::new("made by", format!("runbook {}", plan.tool)));
     facts
 }
 

@@ -23,11 +23,7 @@ pub struct QuorumDots {
 
 impl QuorumDots {
     pub(super) fn new(quorum: Quorum) -> Self {
-        let Quorum {
-            voters,
-            healthy,
-            unknown,
-        } = quorum;
+        let Quorum { voters, healthy, unknown } = quorum;
         let count = format!("{healthy}/{voters}");
         let dots = if voters == 0 {
             "-".to_owned()
@@ -143,11 +139,7 @@ fn mark(tone: Tone, text: String) -> QuorumRow {
 
 fn describe_change(before: Quorum, during: Quorum, after: Quorum) -> String {
     if during.healthy < before.healthy.min(after.healthy) {
-        format!(
-            "{} meanwhile, then {}",
-            describe_worst(during),
-            describe_quorum(after)
-        )
+        format!("{} meanwhile, then {}", describe_worst(during), describe_quorum(after))
     } else {
         describe_quorum(after)
     }

@@ -37,11 +37,7 @@ pub(super) fn risks(plan: &Plan, detail: Detail) -> Vec<Risk> {
             PlanItem::OutageEnds | PlanItem::Ensure(_) => {}
         }
     }
-    out.extend(
-        plan.failure_steps
-            .iter()
-            .flat_map(|step| step_risks(plan, step, detail)),
-    );
+    out.extend(plan.failure_steps.iter().flat_map(|step| step_risks(plan, step, detail)));
     out
 }
 
@@ -56,12 +52,7 @@ fn after(step: usize) -> String {
 fn guard_risks(plan: &Plan) -> Vec<Risk> {
     let risk = |guard: &PlannedGuard| {
         let mut text = guard.verdict.headline().to_owned();
-        text.extend(
-            guard
-                .overridden
-                .iter()
-                .map(|reason| format!("; because: {reason}")),
-        );
+        text.extend(guard.overridden.iter().map(|reason| format!("; because: {reason}")));
         let (tone, word) = match (&guard.overridden, guard.verdict.holds()) {
             (Some(_), false) => (Tone::Bad, "Overridden"),
             (Some(_), true) => (Tone::Warn, "Overridden, although it holds now"),
@@ -90,17 +81,11 @@ fn outage_risk(plan: &Plan, at: usize, reason: &str) -> Option<Risk> {
     steps.retain(|one| inside.iter().any(|step| step.number == one.step.number));
     let [first, last] =
         [steps.first()?, steps.last()?].map(|one| plan.shown_number(one.step.number));
-    let fewest = steps
-        .iter()
-        .map(|one| one.lowest)
-        .min_by_key(|lowest| lowest.healthy)?;
+    let fewest = steps.iter().map(|one| one.lowest).min_by_key(|lowest| lowest.healthy)?;
     Some(Risk {
         tone: Tone::Bad,
         title: format!("Outage from step {first} to step {last}"),
-        text: format!(
-            "{reason}; down to {} of {} voters healthy",
-            fewest.healthy, fewest.voters
-        ),
+        text: format!("{reason}; down to {} of {} voters healthy", fewest.healthy, fewest.voters),
     })
 }
 
@@ -118,12 +103,7 @@ fn step_risks(plan: &Plan, step: &PlanStep, detail: Detail) -> Vec<Risk> {
         let Some((tone, what)) = risk.filter(|_| line.action.may_change()) else {
             continue;
         };
-        let text = format!(
-            "{}: {} [{}]",
-            line.what,
-            line.effect,
-            host_list(&line.hosts)
-        );
+        let text = format!("{}: {} [{}]", line.what, line.effect, host_list(&line.hosts));
         match kinds.iter_mut().find(|(_, known, _)| *known == what) {
             Some((_, _, texts)) => texts.push(text),
             None => kinds.push((tone, what, vec![text])),
@@ -133,11 +113,7 @@ fn step_risks(plan: &Plan, step: &PlanStep, detail: Detail) -> Vec<Risk> {
         .into_iter()
         .flat_map(|(tone, what, texts)| {
             let title = format!("Step {} {what}", plan.shown_number(step.number));
-            truncate(texts).into_iter().map(move |text| Risk {
-                tone,
-                title: title.clone(),
-                text,
-            })
+            truncate(texts).into_iter().map(move |text| Risk { tone, title: title.clone(), text })
         })
         .collect()
 }
@@ -166,19 +142,16 @@ fn resource_risk(
             ServiceState::Restarted => routine("restarts a service"),
             ServiceState::Running | ServiceState::Reloaded => None,
         },
-        Resource::DataDir {
-            change: DataDirChange::Archived,
-            ..
-        } => routine("moves data away (kept, not deleted)"),
+        Resource::DataDir { change: DataDirChange::Archived, .. } => {
+            routine("moves data away (kept, not deleted)")
+        }
         // A rehearsal restores next to the data, and removes its copy.
-        Resource::DataDir {
-            change: DataDirChange::Restored(_),
-            ..
-        } => (!plan.is_rehearsal()).then_some((Tone::Bad, "replaces data")),
-        Resource::DataDir {
-            change: DataDirChange::Reinstated,
-            ..
-        } => Some((Tone::Bad, "puts old data back")),
+        Resource::DataDir { change: DataDirChange::Restored(_), .. } => {
+            (!plan.is_rehearsal()).then_some((Tone::Bad, "replaces data"))
+        }
+        Resource::DataDir { change: DataDirChange::Reinstated, .. } => {
+            Some((Tone::Bad, "puts old data back"))
+        }
         Resource::System(SystemChange::Reboot) => Some((Tone::Warn, "reboots a host")),
         Resource::Unknown if planned.change == Change::Opaque => {
             Some((Tone::Bad, "runs a shell command with unknown effect"))

@@ -36,11 +36,7 @@ pub fn review_run(records: &[Record], detail: Detail, flags: &str) -> Option<Rev
         timeline: timeline::run_timeline(&plan, records, &tracker),
         impact: Impact::of_run(&tracker)?,
         ran: true,
-        data: SHOW
-            .on("")
-            .operand(&plan.run)
-            .option("--format", "json")
-            .to_string(),
+        data: SHOW.on("").operand(&plan.run).option("--format", "json").to_string(),
         ..review_base(&plan, detail)
     })
 }
@@ -49,10 +45,8 @@ impl Review {
     /// Takes back the commands that would continue the run.
     pub fn mark_overtaken(&mut self, why: &Overtaken) {
         self.impact.mark_overtaken();
-        self.left
-            .retain(|row| row.label != "next" && row.label != "choice");
-        self.left
-            .push(LabeledValue::new("overtaken", why.to_string()));
+        self.left.retain(|row| row.label != "next" && row.label != "choice");
+        self.left.push(LabeledValue::new("overtaken", why.to_string()));
     }
 }
 
@@ -66,11 +60,7 @@ fn run_end(records: &[Record]) -> Option<&RunEnd> {
 
 fn verdict(records: &[Record], tracker: &Tracker, plan: &Plan) -> ReviewVerdict {
     let (tone, word, sentence) = match run_end(records) {
-        None => (
-            Tone::Bad,
-            "not finished",
-            "it's still running, or its process died".to_owned(),
-        ),
+        None => (Tone::Bad, "not finished", "it's still running, or its process died".to_owned()),
         Some(end) => {
             let (tone, word) = match end {
                 RunEnd::Done { .. } => (Tone::Good, "done"),
@@ -90,9 +80,7 @@ fn verdict(records: &[Record], tracker: &Tracker, plan: &Plan) -> ReviewVerdict 
     };
     let steps: Vec<_> = plan.steps().filter(|s| s.skipped.is_none()).collect();
     let statuses = steps.iter().map(|step| StepStatus::new(step, tracker));
-    let done = statuses
-        .filter(|status| *status == StepStatus::Done)
-        .count();
+    let done = statuses.filter(|status| *status == StepStatus::Done).count();
     let all = steps.len();
     ReviewVerdict {
         tone,
@@ -126,11 +114,7 @@ fn facts(records: &[Record], tracker: &Tracker, plan: &Plan) -> Vec<LabeledValue
     }
     let is_irreversible = |item: &PlanItem| matches!(item, PlanItem::Irreversible { .. });
     if plan.items.iter().any(is_irreversible) {
-        let passed = if tracker.points_of_no_return > 0 {
-            "passed"
-        } else {
-            "not reached"
-        };
+        let passed = if tracker.points_of_no_return > 0 { "passed" } else { "not reached" };
         facts.push(LabeledValue::new("point of no return", passed));
     }
     if quorum::has_members(plan) {
@@ -138,10 +122,7 @@ fn facts(records: &[Record], tracker: &Tracker, plan: &Plan) -> Vec<LabeledValue
         let health = health.unwrap_or_else(|| health_before(plan));
         facts.push(LabeledValue::new("quorum last seen", health));
     }
-    facts.push(LabeledValue::new(
-        "made by",
-        format!("runbook {}", plan.tool),
-    ));
+    facts.push(LabeledValue::new("made by", format!("runbook {}", plan.tool)));
     facts
 }
 
@@ -155,13 +136,7 @@ fn checked_guards(plan: &Plan, records: &[Record]) -> Vec<GuardCheckRow> {
             let mut has_started = false;
             for record in records {
                 has_started |= matches!(record.event, Event::StepStarted { .. });
-                let Event::GuardChecked {
-                    step,
-                    host,
-                    text,
-                    verdict,
-                    overridden,
-                } = &record.event
+                let Event::GuardChecked { step, host, text, verdict, overridden } = &record.event
                 else {
                     continue;
                 };
@@ -213,10 +188,7 @@ fn checked_row(
         word: word.to_owned(),
         predicted: false,
         observed: verdict.headline().to_owned(),
-        notes: overridden
-            .iter()
-            .map(|reason| format!("because: {reason}"))
-            .collect(),
+        notes: overridden.iter().map(|reason| format!("because: {reason}")).collect(),
     }
 }
 
@@ -239,25 +211,21 @@ fn observed_quorum(plan: &Plan, records: &[Record]) -> Vec<QuorumRow> {
     let mut reached = matches!(run_end(records), Some(RunEnd::Done { .. }));
     for row in rows.iter_mut().rev() {
         match row {
-            QuorumRow::Step {
-                position,
-                number,
-                title,
-                words,
-                ..
-            } => match health_during(records, *position) {
-                None => {
-                    *row = QuorumRow::Idle {
-                        number: *number,
-                        title: std::mem::take(title),
-                        why: "not run",
-                    };
+            QuorumRow::Step { position, number, title, words, .. } => {
+                match health_during(records, *position) {
+                    None => {
+                        *row = QuorumRow::Idle {
+                            number: *number,
+                            title: std::mem::take(title),
+                            why: "not run",
+                        };
+                    }
+                    Some(observed) => {
+                        reached = true;
+                        *words = describe_observed(words, &observed);
+                    }
                 }
-                Some(observed) => {
-                    reached = true;
-                    *words = describe_observed(words, &observed);
-                }
-            },
+            }
             QuorumRow::Mark { tone, text } if !reached => {
                 *tone = Tone::Plain;
                 *text = format!("not reached: {text}");
@@ -320,11 +288,7 @@ fn failure_rows(tracker: &Tracker, plan: &Plan) -> Vec<FailureRow> {
 fn line_of(plan: &Plan, place: Place) -> Option<String> {
     let source = plan.sources.get(place.source)?;
     let before = source.text.get(..place.start)?;
-    Some(format!(
-        "{}:{}",
-        source.name,
-        before.matches('\n').count() + 1
-    ))
+    Some(format!("{}:{}", source.name, before.matches('\n').count() + 1))
 }
 
 /// Unfinished steps, data that was kept, and the next commands.
@@ -353,24 +317,9 @@ fn remaining(records: &[Record], tracker: &Tracker, plan: &Plan, flags: &str) ->
             format!("{one}   # {}", one.effect.as_deref().unwrap_or_default()),
         )
     };
-    remaining.extend(
-        steps
-            .rejected
-            .iter()
-            .map(|why| LabeledValue::new("not chosen", why)),
-    );
-    remaining.extend(
-        steps
-            .alternatives
-            .iter()
-            .map(|one| command("alternative", one)),
-    );
-    remaining.extend(
-        steps
-            .tasks
-            .iter()
-            .map(|task| LabeledValue::new("to do", task)),
-    );
+    remaining.extend(steps.rejected.iter().map(|why| LabeledValue::new("not chosen", why)));
+    remaining.extend(steps.alternatives.iter().map(|one| command("alternative", one)));
+    remaining.extend(steps.tasks.iter().map(|task| LabeledValue::new("to do", task)));
     remaining.extend(steps.choices.iter().map(|one| command("choice", one)));
     remaining.extend(steps.next.iter().map(|one| command(one.label(), one)));
     remaining

@@ -77,13 +77,7 @@ fn percent(position: i64) -> String {
 
 impl Bar {
     fn new(from: i64, to: i64, tone: Tone, text: String) -> Self {
-        Self {
-            left: percent(from),
-            width: percent(to - from),
-            tone,
-            label: String::new(),
-            text,
-        }
+        Self { left: percent(from), width: percent(to - from), tone, label: String::new(), text }
     }
 
     fn of_quorum(from: i64, to: i64, quorum: Quorum) -> Self {
@@ -108,9 +102,5 @@ impl Column {
 
 /// The text, if there is room for it.
 fn label(width: i64, min_width: i64, text: &str) -> String {
-    if width < min_width {
-        String::new()
-    } else {
-        text.to_owned()
-    }
+    if width < min_width { String::new() } else { text.to_owned() }
 }

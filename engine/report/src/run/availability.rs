@@ -54,12 +54,8 @@ impl Availability {
 
     /// Milliseconds without quorum up to the last event. None if it was never lost.
     pub(crate) fn outage_ms(&self) -> Option<u64> {
-        let open = self
-            .lost_since_ms
-            .map(|since| u64::try_from(self.last_ms - since).unwrap_or(0));
-        open.into_iter()
-            .chain(self.ended_ms)
-            .reduce(u64::saturating_add)
+        let open = self.lost_since_ms.map(|since| u64::try_from(self.last_ms - since).unwrap_or(0));
+        open.into_iter().chain(self.ended_ms).reduce(u64::saturating_add)
     }
 
     pub(crate) fn apply(&mut self, plan: &Plan, at_ms: i64, event: &Event) {
@@ -72,9 +68,7 @@ impl Availability {
                 self.observed = *quorum;
                 self.stopped.clear();
             }
-            Event::WorkIntended {
-                step, host, undo, ..
-            } => {
+            Event::WorkIntended { step, host, undo, .. } => {
                 self.count_started();
                 let stops_at =
                     member_change(plan, *step, host, *undo).and_then(|change| change.stops_at);
@@ -87,13 +81,7 @@ impl Availability {
                     }
                 }
             }
-            Event::WorkEnded {
-                step,
-                host,
-                undo,
-                outcomes,
-                ..
-            } => {
+            Event::WorkEnded { step, host, undo, outcomes, .. } => {
                 if let Some(change) = member_change(plan, *step, host, *undo) {
                     if self.losing.take_if(|losing| losing == host).is_some()
                         && !change.runs_afterwards
@@ -117,9 +105,7 @@ impl Availability {
     }
 
     fn end_work(&mut self, host: &HostName, change: MemberChange, outcomes: &[Outcome]) {
-        let is_done = outcomes
-            .iter()
-            .all(|outcome| matches!(outcome, Outcome::Done { .. }));
+        let is_done = outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done { .. }));
         let never_stopped = change
             .stops_at
             .is_some_and(|at| matches!(outcomes.get(at), None | Some(Outcome::NotStarted)));

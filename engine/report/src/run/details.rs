@@ -53,34 +53,19 @@ const MAX_WIDTH: usize = 300;
 
 impl Details {
     pub fn new(verbosity: Verbosity) -> Self {
-        Self {
-            verbosity,
-            started_ms: BTreeMap::new(),
-        }
+        Self { verbosity, started_ms: BTreeMap::new() }
     }
 
     /// The lines for an event. `tracker` has already processed it.
     pub fn lines(&mut self, at_ms: i64, event: &Event, tracker: &Tracker) -> Vec<String> {
-        let is_message = matches!(
-            event,
-            Event::ProgramPrinted {
-                is_message: true,
-                ..
-            }
-        );
+        let is_message = matches!(event, Event::ProgramPrinted { is_message: true, .. });
         if self.verbosity < Verbosity::Results && !is_message {
             return Vec::new();
         }
         let lines = match event {
-            Event::WorkIntended {
-                step, host, undo, ..
-            } => {
+            Event::WorkIntended { step, host, undo, .. } => {
                 self.started_ms.remove(host);
-                if *undo {
-                    Vec::new()
-                } else {
-                    self.commands(*step, host, tracker)
-                }
+                if *undo { Vec::new() } else { self.commands(*step, host, tracker) }
             }
             Event::ActionStarted { host, action, .. } => {
                 let started = self.started_ms.entry(host.clone()).or_default();
@@ -89,21 +74,14 @@ impl Details {
             }
             Event::ProgramPrinted { output, .. } => {
                 // `-vv` has shown the output while the program ran.
-                let shown = if self.verbosity >= Verbosity::Commands {
-                    output.lines().count()
-                } else {
-                    0
-                };
+                let shown =
+                    if self.verbosity >= Verbosity::Commands { output.lines().count() } else { 0 };
                 printed_lines(event).skip(shown).collect()
             }
             Event::Output { host, line, .. } => self.output(host, line),
-            Event::WorkEnded {
-                step,
-                host,
-                undo,
-                outcomes,
-                ..
-            } => self.results(at_ms, *step, host, *undo, outcomes, tracker),
+            Event::WorkEnded { step, host, undo, outcomes, .. } => {
+                self.results(at_ms, *step, host, *undo, outcomes, tracker)
+            }
             Event::StepEnded { step, .. } => self.step_details(at_ms, *step, tracker),
             _ => Vec::new(),
         };
@@ -126,11 +104,7 @@ impl Details {
         if self.verbosity < Verbosity::Commands || line.trim().is_empty() {
             return Vec::new();
         }
-        vec![format!(
-            "{}: | {}",
-            escape(host.as_str()),
-            one_line(line, MAX_WIDTH)
-        )]
+        vec![format!("{}: | {}", escape(host.as_str()), one_line(line, MAX_WIDTH))]
     }
 
     /// One line per action: result, action, effect and duration.
@@ -193,9 +167,7 @@ impl Details {
                 }
             }
         }
-        let start = view
-            .map(|s| s.started_ms)
-            .filter(|ms| *ms > 0 && !tracker.is_skipped(step));
+        let start = view.map(|s| s.started_ms).filter(|ms| *ms > 0 && !tracker.is_skipped(step));
         if let Some(start) = start.filter(|_| self.verbosity >= Verbosity::Commands) {
             lines.push(format!(
                 "step {} took {}",
@@ -210,20 +182,9 @@ impl Details {
 /// What a program has printed, and then the value that it gave.
 pub(super) fn printed_lines(event: &Event) -> impl Iterator<Item = String> {
     let mut lines = Vec::new();
-    if let Event::ProgramPrinted {
-        host,
-        output,
-        gave,
-        withheld,
-        ..
-    } = event
-    {
+    if let Event::ProgramPrinted { host, output, gave, withheld, .. } = event {
         let host = escape(host.as_str());
-        lines.extend(
-            output
-                .lines()
-                .map(|line| format!("{host}: | {}", one_line(line, MAX_WIDTH))),
-        );
+        lines.extend(output.lines().map(|line| format!("{host}: | {}", one_line(line, MAX_WIDTH))));
         lines.extend(
             withheld
                 .iter()
@@ -244,9 +205,7 @@ fn planned_work<'t>(step: usize, host: &HostName, tracker: &'t Tracker) -> Optio
 /// A shell command's text, or the plan's summary of any other action.
 fn command_text(action: &PlannedAction) -> String {
     match &action.action {
-        Action::Shell {
-            script, env, late, ..
-        } => {
+        Action::Shell { script, env, late, .. } => {
             let script = as_written(script, env, &late.inputs);
             let mut lines = script.lines().map(str::trim).filter(|l| !l.is_empty());
             let first = one_line(lines.next().unwrap_or_default(), MAX_WIDTH);

@@ -18,11 +18,7 @@ pub fn plain_line(at_ms: i64, event: &Event, tracker: &Tracker) -> Option<String
         _ => None,
     };
     let folded = folded.map(|numbers| {
-        let noun = if numbers.contains('-') {
-            "steps"
-        } else {
-            "step"
-        };
+        let noun = if numbers.contains('-') { "steps" } else { "step" };
         format!("{noun} {numbers}: {NOTHING_TO_CHANGE}")
     });
     let lines = folded.into_iter().chain(event_text(event, tracker));
@@ -36,22 +32,13 @@ pub fn plain_line(at_ms: i64, event: &Event, tracker: &Tracker) -> Option<String
 pub fn waiting_lines(now_ms: i64, activity: Option<String>, tracker: &Tracker) -> Vec<String> {
     const HOSTS: usize = 5;
     let mut texts = Vec::from_iter(activity);
-    let mut running = tracker
-        .steps
-        .iter()
-        .rev()
-        .filter(|(_, step)| step.end.is_none());
+    let mut running = tracker.steps.iter().rev().filter(|(_, step)| step.end.is_none());
     if let Some((number, step)) = running.next().filter(|_| texts.is_empty()) {
         let since = |at_ms: i64| duration(now_ms.abs_diff(at_ms));
-        let busy = step
-            .hosts
-            .iter()
-            .filter(|(_, view)| view.outcomes.is_none() && view.skipped.is_none());
+        let busy =
+            step.hosts.iter().filter(|(_, view)| view.outcomes.is_none() && view.skipped.is_none());
         texts.extend(busy.take(HOSTS).map(|(host, view)| {
-            let doing = one_line(
-                &super::live_view::lane_text(*number, host, view, tracker),
-                200,
-            );
+            let doing = one_line(&super::live_view::lane_text(*number, host, view, tracker), 200);
             format!("{host}: running for {}: {doing}", since(view.started_ms))
         }));
         if texts.is_empty() {
@@ -63,20 +50,12 @@ pub fn waiting_lines(now_ms: i64, activity: Option<String>, tracker: &Tracker) -
         }
     }
     let time = Timestamp::from_millisecond(now_ms).unwrap_or_default();
-    texts
-        .iter()
-        .map(|text| format!("{time:.0}    {text}"))
-        .collect()
+    texts.iter().map(|text| format!("{time:.0}    {text}")).collect()
 }
 
 fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
     Some(match event {
-        Event::RunStarted {
-            plan,
-            operator,
-            saved,
-            ..
-        } => {
+        Event::RunStarted { plan, operator, saved, .. } => {
             let saved = saved.as_ref().map(|s| format!(", as saved in plan {s}"));
             format!(
                 "run {} of {} on cluster {} by {}{}",
@@ -87,30 +66,17 @@ fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
                 escape(&saved.unwrap_or_default())
             )
         }
-        Event::Continued {
-            operator,
-            overrides,
-            ..
-        } => {
+        Event::Continued { operator, overrides, .. } => {
             let overrides = overrides.iter();
             let overrides = overrides.map(|(name, why)| format!(", with override {name}: {why}"));
-            escape(&format!(
-                "continued by {operator}{}",
-                overrides.collect::<String>()
-            ))
+            escape(&format!("continued by {operator}{}", overrides.collect::<String>()))
         }
         Event::Locked { hosts } => {
             let names: Vec<_> = hosts.iter().collect();
             format!("locked on {}", host_list(&names))
         }
         Event::Unlocked { .. } => "unlocked".to_owned(),
-        Event::GuardChecked {
-            text,
-            verdict,
-            overridden,
-            host,
-            ..
-        } => {
+        Event::GuardChecked { text, verdict, overridden, host, .. } => {
             let at = host.as_ref().map(|h| format!(" [{h}]")).unwrap_or_default();
             let word = match (verdict, overridden) {
                 (Verdict::Holds { .. }, _) => "holds",
@@ -118,11 +84,7 @@ fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
                 (Verdict::Violated { .. }, None) => "does not hold",
                 (Verdict::Unknown { .. }, None) => "unknown",
             };
-            format!(
-                "guard {}{at} {word}: {}",
-                escape(text),
-                one_line(verdict.text(), 300)
-            )
+            format!("guard {}{at} {word}: {}", escape(text), one_line(verdict.text(), 300))
         }
         Event::StepStarted { step } => step_text(*step, None, tracker)?,
         Event::StepEnded { step, end } => step_text(*step, Some(*end), tracker)?,
@@ -169,12 +131,7 @@ fn step_text(step: usize, end: Option<StepEnd>, tracker: &Tracker) -> Option<Str
 /// The text for an event of one host.
 fn host_text(event: &Event, tracker: &Tracker) -> Option<String> {
     Some(match event {
-        Event::WorkIntended {
-            undo: true,
-            host,
-            step,
-            ..
-        } => {
+        Event::WorkIntended { undo: true, host, step, .. } => {
             format!("undo of {} on {host}", escape(&tracker.step_title(*step)))
         }
         Event::WorkIntended { attempt, host, .. } if *attempt > 1 => {
@@ -182,19 +139,11 @@ fn host_text(event: &Event, tracker: &Tracker) -> Option<String> {
         }
         Event::WorkEnded { step, outcomes, .. }
             if tracker.is_folded(*step)
-                && outcomes
-                    .iter()
-                    .all(|one| *one == Outcome::Done { changed: false }) =>
+                && outcomes.iter().all(|one| *one == Outcome::Done { changed: false }) =>
         {
             return None;
         }
-        Event::WorkEnded {
-            step,
-            host,
-            outcomes,
-            took_ms,
-            ..
-        } => {
+        Event::WorkEnded { step, host, outcomes, took_ms, .. } => {
             let result = describe_outcomes(outcomes, tracker.is_read_only(*step));
             format!("  {host}: {result} in {}", duration(*took_ms))
         }
@@ -226,10 +175,7 @@ fn describe_outcomes(outcomes: &[Outcome], reads: bool) -> String {
 
 /// The line of a finished step: number, title, result and duration.
 pub fn finished_step(step: usize, end: StepEnd, tracker: &Tracker) -> String {
-    let view = tracker
-        .steps
-        .get(&step)
-        .filter(|view| !view.hosts.is_empty());
+    let view = tracker.steps.get(&step).filter(|view| !view.hosts.is_empty());
     let title = pad(&one_line(&tracker.step_title(step), 44), 44);
     let (number, result) = (tracker.shown_number(step), step_result(step, end, tracker));
     let result = match view {
@@ -346,10 +292,9 @@ pub(super) fn describe_result(end: &RunEnd) -> String {
     match end {
         RunEnd::Done { changed: true } => "done".to_owned(),
         RunEnd::Done { changed: false } => "done: no changes were needed".to_owned(),
-        RunEnd::Refused { reason } => format!(
-            "refused, nothing was changed: {}",
-            escape(&reason.to_string())
-        ),
+        RunEnd::Refused { reason } => {
+            format!("refused, nothing was changed: {}", escape(&reason.to_string()))
+        }
         RunEnd::Failed { reason } if end.is_declined() => {
             format!("stopped: {}", escape(&reason.to_string()))
         }
@@ -396,10 +341,7 @@ mod tests {
     #[test]
     fn describes_work_that_never_started() {
         let unchanged = Outcome::Done { changed: false };
-        assert_eq!(
-            describe_outcomes(&[unchanged, Outcome::NotStarted], false),
-            "unchanged"
-        );
+        assert_eq!(describe_outcomes(&[unchanged, Outcome::NotStarted], false), "unchanged");
         assert_eq!(describe_outcomes(&[Outcome::NotStarted], false), "not run");
         assert_eq!(describe_outcomes(&[], false), "not run");
     }

@@ -15,10 +15,7 @@ pub(super) struct Excerpt<'a> {
 
 impl<'a> Excerpt<'a> {
     pub(super) fn whole(output: &'a str) -> Self {
-        Self {
-            lines: output.lines().collect(),
-            omitted: 0,
-        }
+        Self { lines: output.lines().collect(), omitted: 0 }
     }
 
     /// The last lines. A stack trace or systemd's restarts can push the cause out of them, so the
@@ -65,10 +62,7 @@ mod tests {
     fn keeps_the_panic_above_a_stack_trace() {
         let output = format!("starting\npanic: freepages: failed\n{}", numbered(30));
         let excerpt = Excerpt::short(&output);
-        assert_eq!(
-            excerpt.lines[..3],
-            ["panic: freepages: failed", "...", "line 21"]
-        );
+        assert_eq!(excerpt.lines[..3], ["panic: freepages: failed", "...", "line 21"]);
         assert_eq!(excerpt.omitted, 21);
     }
 }

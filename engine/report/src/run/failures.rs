@@ -92,12 +92,7 @@ fn add<'a>(
     };
     match all.iter_mut().find(is_same) {
         Some(same) => same.hosts.push(host),
-        None => all.push(ActionFailure {
-            what,
-            place,
-            outcome,
-            hosts: vec![host],
-        }),
+        None => all.push(ActionFailure { what, place, outcome, hosts: vec![host] }),
     }
 }
 

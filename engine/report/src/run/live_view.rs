@@ -40,14 +40,7 @@ impl LiveView {
         let footer = bars.add(ProgressBar::new_spinner());
         footer.set_style(line_style("{spinner} {wide_msg}"));
         footer.enable_steady_tick(TICK);
-        Self {
-            bars,
-            current,
-            lanes: BTreeMap::new(),
-            activity: None,
-            footer,
-            style,
-        }
+        Self { bars, current, lanes: BTreeMap::new(), activity: None, footer, style }
     }
 
     /// Shows an event. `tracker` has already processed it.
@@ -68,13 +61,7 @@ impl LiveView {
                 }
             }
             Event::StepEnded { step, end } => self.end_step(*step, *end, tracker),
-            Event::GuardChecked {
-                step,
-                text,
-                verdict,
-                overridden,
-                ..
-            } if !verdict.holds() => {
+            Event::GuardChecked { step, text, verdict, overridden, .. } if !verdict.holds() => {
                 let planned = tracker.planned_guard(*step, text);
                 let has_time_limit = planned.is_some_and(|g| g.within_ms.is_some());
                 let text = format!("{}: {}", escape(text), one_line(verdict.text(), 200));
@@ -86,9 +73,7 @@ impl LiveView {
                     if !tracker.is_brief {
                         let accepted = one_line(verdict.text(), 200);
                         self.print(
-                            &self
-                                .style
-                                .warn(format!("     accepted with an override: {accepted}")),
+                            &self.style.warn(format!("     accepted with an override: {accepted}")),
                         );
                     }
                 } else {
@@ -100,21 +85,16 @@ impl LiveView {
                 }
             }
             // The operator has just read the prompt, which is all that this reason has.
-            Event::RollbackStarted {
-                reason: StopReason::Declined { .. },
-            } => self.print(&self.style.warn("rolling back")),
+            Event::RollbackStarted { reason: StopReason::Declined { .. } } => {
+                self.print(&self.style.warn("rolling back"))
+            }
             Event::RollbackStarted { reason } => {
                 self.print(
-                    &self
-                        .style
-                        .bad(format!("rolling back: {}", escape(&reason.to_string()))),
+                    &self.style.bad(format!("rolling back: {}", escape(&reason.to_string()))),
                 );
             }
-            Event::StopRequested => self.print(
-                &self
-                    .style
-                    .warn("stopping: finishing running work, starting nothing new"),
-            ),
+            Event::StopRequested => self
+                .print(&self.style.warn("stopping: finishing running work, starting nothing new")),
             _ => {}
         }
         self.footer.set_message(footer(tracker, self.style));
@@ -122,11 +102,7 @@ impl LiveView {
 
     pub fn show_activity(&mut self, text: Option<String>) {
         let Some(text) = text else {
-            return self
-                .activity
-                .take()
-                .iter()
-                .for_each(ProgressBar::finish_and_clear);
+            return self.activity.take().iter().for_each(ProgressBar::finish_and_clear);
         };
         let bar = self.activity.get_or_insert_with(|| {
             let bar = ProgressBar::new_spinner().with_style(line_style("     {wide_msg}"));
@@ -171,13 +147,8 @@ impl LiveView {
         }
         let limit = tracker.planned_step(step).map(|s| duration(s.timeout_ms));
         let title = self.style.bold(one_line(&tracker.step_title(step), 44));
-        let limit = self
-            .style
-            .dim(format!("timeout {}", limit.unwrap_or_default()));
-        self.current.set_message(format!(
-            "{:>3}. {title}  {limit}",
-            tracker.shown_number(step)
-        ));
+        let limit = self.style.dim(format!("timeout {}", limit.unwrap_or_default()));
+        self.current.set_message(format!("{:>3}. {title}  {limit}", tracker.shown_number(step)));
     }
 
     fn update_lane(&mut self, step: usize, host: &HostName, tracker: &Tracker) {
@@ -185,19 +156,14 @@ impl LiveView {
             return;
         };
         let bar = self.lanes.entry(host.clone()).or_insert_with(|| {
-            let bar = self
-                .bars
-                .insert_before(&self.footer, ProgressBar::new_spinner());
+            let bar = self.bars.insert_before(&self.footer, ProgressBar::new_spinner());
             bar.set_style(line_style("    {spinner} {elapsed:>4} {wide_msg}"));
             bar.enable_steady_tick(TICK);
             bar
         });
         bar.set_message(format!(
             "{}  {}",
-            pad(
-                &one_line(host.as_str(), MAX_NAME_WIDTH),
-                name_width(step, tracker)
-            ),
+            pad(&one_line(host.as_str(), MAX_NAME_WIDTH), name_width(step, tracker)),
             lane_text(step, host, view, tracker)
         ));
     }
@@ -228,20 +194,12 @@ const MAX_NAME_WIDTH: usize = 24;
 
 /// `demo  3/3 healthy, can lose 1  step 4 of 9`.
 fn footer(tracker: &Tracker, style: Style) -> String {
-    let cluster = tracker
-        .plan
-        .as_ref()
-        .map(|p| escape(&p.cluster))
-        .unwrap_or_default();
+    let cluster = tracker.plan.as_ref().map(|p| escape(&p.cluster)).unwrap_or_default();
     let mut text = style.bold(cluster);
     if let Some(health) = tracker.styled_health(style) {
         text += &format!("  {health}");
     }
-    if let Some(step) = tracker
-        .steps
-        .keys()
-        .rfind(|step| !tracker.is_skipped(**step))
-    {
+    if let Some(step) = tracker.steps.keys().rfind(|step| !tracker.is_skipped(**step)) {
         text += &style.dim(format!(
             "  step {} of {}",
             tracker.shown_number(*step),

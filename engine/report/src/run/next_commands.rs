@@ -57,27 +57,25 @@ fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextS
     let command = |subcommand: Subcommand| subcommand.on(flags).operand(&plan.run);
     let show = |effect| Suggestion::new(SHOW.on("").operand(&plan.run), effect);
     let resume = |task: Option<&str>| {
-        let mut steps = NextSteps::run(Suggestion::new(
-            command(RESUME),
-            "continues where it stopped",
-        ));
+        let mut steps =
+            NextSteps::run(Suggestion::new(command(RESUME), "continues where it stopped"));
         steps.tasks.extend(task.map(Task::from));
         match plan.point_of_no_return(tracker.points_of_no_return) {
-            Some(reason) => steps.rejected.push(format!(
-                "rollback: can't roll back past this point: {reason}"
-            )),
-            None => steps
-                .alternatives
-                .push(Suggestion::new(command(ROLLBACK), "undoes what was done")),
+            Some(reason) => {
+                steps.rejected.push(format!("rollback: can't roll back past this point: {reason}"))
+            }
+            None => {
+                steps.alternatives.push(Suggestion::new(command(ROLLBACK), "undoes what was done"))
+            }
         }
         steps
     };
     let hint = hint_about_root(plan);
     let without_hosts = || without_dead_hosts(tracker, plan, flags);
     match end {
-        RunEnd::Failed {
-            reason: StopReason::NewCa { .. },
-        } => after_new_ca(resume(None), command(RESUME)),
+        RunEnd::Failed { reason: StopReason::NewCa { .. } } => {
+            after_new_ca(resume(None), command(RESUME))
+        }
         RunEnd::Failed { .. } if end.is_declined() => resume(None),
         _ if end.is_declined() => NextSteps::default(),
         // The reason of a refusal says what to do.
@@ -108,18 +106,15 @@ fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextS
                 "gives the run up; its changes stay, and its hosts are locked until then";
             steps.or(Suggestion::new(command(UNLOCK), gives_up))
         }
-        RunEnd::RolledBack {
-            reason: StopReason::Requested { .. },
-            ..
-        } => NextSteps::run(show("full details")),
+        RunEnd::RolledBack { reason: StopReason::Requested { .. }, .. } => {
+            NextSteps::run(show("full details"))
+        }
         RunEnd::RolledBack { .. } => {
             let other_file = saved_snapshot(tracker, plan)
                 .map(|file| format!("with another file than `{file}`: that backup stays"));
             let how = other_file.as_deref().unwrap_or("again");
-            NextSteps::task(format!(
-                "fix the cause, then run the same command {how}{hint}"
-            ))
-            .or(show("shows the full details first"))
+            NextSteps::task(format!("fix the cause, then run the same command {how}{hint}"))
+                .or(show("shows the full details first"))
         }
         RunEnd::Locked { .. } => NextSteps::task(format!(
             "wait for that run to finish; `{}` shows how far it is, and what to do if it has stopped",
@@ -135,11 +130,8 @@ fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextS
 
 fn after_success(tracker: &Tracker, plan: &Plan, cluster: &str) -> NextSteps {
     // A repair goes on by itself.
-    let mut steps = if tracker.is_brief {
-        NextSteps::default()
-    } else {
-        rejoin_pods(plan, cluster)
-    };
+    let mut steps =
+        if tracker.is_brief { NextSteps::default() } else { rejoin_pods(plan, cluster) };
     steps.choices.extend(way_back(tracker, cluster));
     steps
 }
@@ -162,9 +154,7 @@ fn after_failed_backup(flags: &str, hint: &str) -> NextSteps {
         STATUS.on(flags),
         "shows whether the cluster and its backups are intact, and what to do if not",
     ));
-    steps.add_task(format!(
-        "fix the cause of the failure above, and take a new backup{hint}"
-    ));
+    steps.add_task(format!("fix the cause of the failure above, and take a new backup{hint}"));
     steps
 }
 

@@ -31,9 +31,7 @@ pub fn sizes(before: &ClusterView, after: &ClusterView) -> String {
     let mut rows = Vec::new();
     for (host, status) in before.serving() {
         let old = bytes(status.db_size.unsigned_abs());
-        let new = after
-            .status(host)
-            .map(|now| bytes(now.db_size.unsigned_abs()));
+        let new = after.status(host).map(|now| bytes(now.db_size.unsigned_abs()));
         rows.push([
             escape(host.as_str()),
             format!("{old} -> {}", new.as_deref().unwrap_or("unknown")),
@@ -44,9 +42,7 @@ pub fn sizes(before: &ClusterView, after: &ClusterView) -> String {
         text += &format!("  {line}\n");
     }
 
-    let free = after
-        .serving()
-        .map(|(_, now)| now.db_size - now.db_size_in_use);
+    let free = after.serving().map(|(_, now)| now.db_size - now.db_size_in_use);
     let free = free.max().and_then(|free| u64::try_from(free).ok());
     if let Some(free) = free.filter(|free| *free >= NOTABLE_BYTES) {
         text += &format!(

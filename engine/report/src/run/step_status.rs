@@ -25,10 +25,7 @@ pub(crate) enum StepStatus {
 impl StepStatus {
     pub(crate) fn new(step: &PlanStep, tracker: &Tracker) -> Self {
         let Some(view) = tracker.steps.get(&step.number) else {
-            return step
-                .skipped
-                .as_ref()
-                .map_or(Self::NotRun, |_| Self::Skipped);
+            return step.skipped.as_ref().map_or(Self::NotRun, |_| Self::Skipped);
         };
         let hosts = || view.hosts.values();
         let is_undone = hosts().any(|host| host.undo.is_some());

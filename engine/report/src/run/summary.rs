@@ -44,12 +44,7 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
         let mut reasons = Vec::new();
         for failure in failures(tracker) {
             reasons.push(failure.reason());
-            reasons.extend(
-                failure
-                    .hosts
-                    .iter()
-                    .filter_map(|host| host.output.lines().last()),
-            );
+            reasons.extend(failure.hosts.iter().filter_map(|host| host.output.lines().last()));
             add_failure(&mut screen, tracker, plan, &failure);
         }
         if let Some(guard) = &tracker.failed_guard
@@ -98,19 +93,15 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
 /// Such as `in step 4 of 7`. None if no step was started.
 fn last_step(tracker: &Tracker, plan: &Plan) -> Option<String> {
     let started = plan.steps().filter(|step| step.skipped.is_none());
-    let (number, step) = started
-        .filter_map(|step| Some((step.number, tracker.steps.get(&step.number)?)))
-        .last()?;
+    let (number, step) =
+        started.filter_map(|step| Some((step.number, tracker.steps.get(&step.number)?))).last()?;
     let word = if matches!(step.end, Some(StepEnd::Changed | StepEnd::Unchanged)) {
         "after"
     } else {
         "in"
     };
     let count = tracker.step_count(number);
-    Some(format!(
-        "{word} step {} of {count}",
-        tracker.shown_number(number)
-    ))
+    Some(format!("{word} step {} of {count}", tracker.shown_number(number)))
 }
 
 fn add_notes(screen: &mut Screen, tracker: &Tracker, plan: &Plan, end: &RunEnd) {
@@ -136,10 +127,7 @@ fn add_notes(screen: &mut Screen, tracker: &Tracker, plan: &Plan, end: &RunEnd) 
 
 /// None if something else ended the guard's step.
 fn failed_guard(tracker: &Tracker, plan: &Plan, guard: &FailedGuard) -> Option<Entry> {
-    let end = guard
-        .step
-        .and_then(|number| tracker.steps.get(&number))
-        .and_then(|step| step.end);
+    let end = guard.step.and_then(|number| tracker.steps.get(&number)).and_then(|step| step.end);
     if guard.step.is_some() && !matches!(end, Some(StepEnd::Refused | StepEnd::NotEnsured)) {
         return None;
     }
@@ -149,16 +137,12 @@ fn failed_guard(tracker: &Tracker, plan: &Plan, guard: &FailedGuard) -> Option<E
         Verdict::Violated { .. } | Verdict::Holds { .. } => "doesn't hold",
     };
     let line = planned.and_then(|planned| own_line(plan, planned.place));
-    let help = planned
-        .and_then(|planned| planned.otherwise_for(&guard.verdict))
-        .or(guard.verdict.help());
+    let help =
+        planned.and_then(|planned| planned.otherwise_for(&guard.verdict)).or(guard.verdict.help());
     let help = help.into_iter().flat_map(str::lines).map(str::to_owned);
     let name = guard_name(&guard.text).unwrap_or("a condition");
     let text = format!("{name} {problem}: {}", guard.verdict.headline());
-    Some(Entry {
-        details: line.into_iter().chain(help).collect(),
-        ..Entry::new(Tone::Plain, text)
-    })
+    Some(Entry { details: line.into_iter().chain(help).collect(), ..Entry::new(Tone::Plain, text) })
 }
 
 /// Maximum number of different outputs that are shown per failure.
@@ -175,11 +159,8 @@ fn add_failure(screen: &mut Screen, tracker: &Tracker, plan: &Plan, failure: &Ac
     }
     let mut omitted_lines = 0;
     for (output, hosts) in outputs.iter().take(MAX_OUTPUTS) {
-        let excerpt = if tracker.is_verbose {
-            Excerpt::whole(output)
-        } else {
-            Excerpt::short(output)
-        };
+        let excerpt =
+            if tracker.is_verbose { Excerpt::whole(output) } else { Excerpt::short(output) };
         omitted_lines += excerpt.omitted;
         let text = indent(&excerpt.lines.join("\n"), "  ");
         quoted += &format!("last output on {}:\n{text}", host_list(hosts));
@@ -187,10 +168,7 @@ fn add_failure(screen: &mut Screen, tracker: &Tracker, plan: &Plan, failure: &Ac
 
     let show = SHOW.with(&format!("{} --format json", escape(&plan.run)));
     if outputs.len() > MAX_OUTPUTS {
-        let more: usize = outputs[MAX_OUTPUTS..]
-            .iter()
-            .map(|(_, hosts)| hosts.len())
-            .sum();
+        let more: usize = outputs[MAX_OUTPUTS..].iter().map(|(_, hosts)| hosts.len()).sum();
         quoted += &format!("and {more} more with output: see {show}\n");
     } else if omitted_lines > 0 {
         quoted += &format!("{omitted_lines} earlier lines: see {show}\n");
@@ -198,12 +176,7 @@ fn add_failure(screen: &mut Screen, tracker: &Tracker, plan: &Plan, failure: &Ac
 
     let hosts = host_list(&failure.host_names());
     let line = failure.place.and_then(|place| own_line(plan, place));
-    let text = format!(
-        "{} {} on {hosts}: {}",
-        failure.what,
-        failure.verb(),
-        failure.reason()
-    );
+    let text = format!("{} {} on {hosts}: {}", failure.what, failure.verb(), failure.reason());
     screen.add_cause(Entry {
         details: line.into_iter().collect(),
         quoted,
@@ -231,10 +204,7 @@ fn step_table(tracker: &Tracker, plan: &Plan, style: Style) -> String {
         if !results.is_empty() {
             line += &format!(": {results}");
         }
-        let is_bad = matches!(
-            status,
-            StepStatus::Failed | StepStatus::Unknown | StepStatus::Stuck
-        );
+        let is_bad = matches!(status, StepStatus::Failed | StepStatus::Unknown | StepStatus::Stuck);
         out += &if is_bad { style.bad(line) } else { line };
         out.push('\n');
     }

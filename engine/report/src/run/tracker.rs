@@ -136,9 +136,7 @@ impl Tracker {
             return Some(absence(plan).to_owned());
         }
         Some(if self.is_forming(quorum) {
-            let Quorum {
-                healthy, voters, ..
-            } = quorum;
+            let Quorum { healthy, voters, .. } = quorum;
             format!("{NO_CLUSTER}, {healthy}/{voters} members healthy")
         } else {
             describe_quorum(quorum)
@@ -174,19 +172,14 @@ impl Tracker {
         let view = self.steps.get(&step).and_then(|view| view.hosts.get(host));
         let is_about_work = self.running.is_some_and(|(running, _)| running == step)
             && view.is_none_or(|view| view.skipped.is_none());
-        self.warnings.push(Warning {
-            text: text.to_owned(),
-            about_step: (!is_about_work).then_some(step),
-        });
+        self.warnings
+            .push(Warning { text: text.to_owned(), about_step: (!is_about_work).then_some(step) });
     }
 
     fn keep_table(&mut self, guard: &str, verdict: &Verdict) {
         if let Some(table) = verdict.table() {
             self.tables.retain(|known| known.guard != guard);
-            self.tables.push(GuardTable {
-                guard: guard.to_owned(),
-                table: table.to_owned(),
-            });
+            self.tables.push(GuardTable { guard: guard.to_owned(), table: table.to_owned() });
         }
     }
 
@@ -219,13 +212,7 @@ impl Tracker {
                 self.idle_series = super::idle_steps::idle_series(plan);
                 self.started_ms = at_ms;
             }
-            Event::GuardChecked {
-                step,
-                text,
-                verdict,
-                overridden,
-                ..
-            } => {
+            Event::GuardChecked { step, text, verdict, overridden, .. } => {
                 self.keep_table(text, verdict);
                 if !self.planned_guard(*step, text).is_some_and(|g| g.warn_only) {
                     let stops_run = !verdict.holds() && overridden.is_none();
@@ -237,39 +224,26 @@ impl Tracker {
                 }
             }
             Event::StepStarted { step } => self.start_step(*step, at_ms),
-            Event::WorkIntended {
-                step, host, undo, ..
-            } => self.host(*step, host).start(at_ms, *undo),
+            Event::WorkIntended { step, host, undo, .. } => {
+                self.host(*step, host).start(at_ms, *undo)
+            }
             Event::ActionStarted { step, host, action } => {
                 let host = self.host(*step, host);
                 host.action = *action;
                 host.transfer = None;
             }
-            Event::Output {
-                step,
-                host,
-                line,
-                transfer,
-            } => self.host(*step, host).add_output(at_ms, line, *transfer),
-            Event::WorkEnded {
-                step,
-                host,
-                outcomes,
-                took_ms,
-                undo,
-                ..
-            } => {
+            Event::Output { step, host, line, transfer } => {
+                self.host(*step, host).add_output(at_ms, line, *transfer)
+            }
+            Event::WorkEnded { step, host, outcomes, took_ms, undo, .. } => {
                 self.host(*step, host).finish(outcomes, *took_ms, *undo);
             }
             Event::HostSkipped { step, host, reason } => {
                 self.host(*step, host).skipped = Some(reason.clone())
             }
-            Event::DataKept {
-                step,
-                host,
-                action,
-                path,
-            } => drop(self.host(*step, host).kept.insert(*action, path.clone())),
+            Event::DataKept { step, host, action, path } => {
+                drop(self.host(*step, host).kept.insert(*action, path.clone()))
+            }
             Event::StepEnded { step, end } => self.step(*step).end = Some(*end),
             Event::QuorumSeen { quorum } => {
                 self.quorum = Some(*quorum);
@@ -306,10 +280,7 @@ impl Tracker {
     }
 
     pub fn planned_step(&self, number: usize) -> Option<&PlanStep> {
-        self.plan
-            .as_ref()?
-            .all_steps()
-            .find(|step| step.number == number)
+        self.plan.as_ref()?.all_steps().find(|step| step.number == number)
     }
 
     /// Finds a guard by its text, in this step or outside steps.
@@ -320,11 +291,7 @@ impl Tracker {
             _ => None,
         });
         match step.and_then(|number| self.planned_step(number)) {
-            Some(step) => step
-                .requires
-                .iter()
-                .chain(&step.ensures)
-                .find(|g| g.text == text),
+            Some(step) => step.requires.iter().chain(&step.ensures).find(|g| g.text == text),
             None => plan.requires.iter().chain(outside).find(|g| g.text == text),
         }
     }
@@ -339,10 +306,9 @@ impl Tracker {
     /// Includes the steps for a failure from the first of them on.
     pub fn step_count(&self, current: usize) -> usize {
         match &self.plan {
-            Some(plan) if plan.is_failure_step(current) => plan
-                .all_steps()
-                .filter(|step| step.skipped.is_none())
-                .count(),
+            Some(plan) if plan.is_failure_step(current) => {
+                plan.all_steps().filter(|step| step.skipped.is_none()).count()
+            }
             Some(plan) => plan.shown_count(),
             None => 0,
         }
@@ -350,14 +316,11 @@ impl Tracker {
 
     /// See [`Plan::shown_number`].
     pub fn shown_number(&self, number: usize) -> usize {
-        self.plan
-            .as_ref()
-            .map_or(number, |plan| plan.shown_number(number))
+        self.plan.as_ref().map_or(number, |plan| plan.shown_number(number))
     }
 
     pub fn is_skipped(&self, number: usize) -> bool {
-        self.planned_step(number)
-            .is_some_and(|step| step.skipped.is_some())
+        self.planned_step(number).is_some_and(|step| step.skipped.is_some())
     }
 
     /// The step's title, or its number without a plan.
@@ -374,12 +337,7 @@ impl HostView {
         // A later attempt finds the old data already moved, unless it was undone.
         let mut kept = std::mem::take(&mut self.kept);
         kept.retain(|_, _| self.undo.is_none());
-        *self = Self {
-            started_ms: at_ms,
-            outcomes,
-            kept,
-            ..Self::default()
-        };
+        *self = Self { started_ms: at_ms, outcomes, kept, ..Self::default() };
     }
 
     fn add_output(&mut self, at_ms: i64, line: &str, transfer: Option<(u64, u64)>) {

@@ -15,11 +15,7 @@ const EFFECT: &str = "only if the wrong data was restored: goes back to the old 
 pub fn way_back(tracker: &Tracker, cluster: &str) -> Option<Suggestion> {
     let plan = tracker.plan.as_deref()?;
     // Most pods have no shell that could read a directory while their members serve.
-    if plan
-        .members
-        .values()
-        .any(|spec| spec.platform().is_orchestrated())
-    {
+    if plan.members.values().any(|spec| spec.platform().is_orchestrated()) {
         return None;
     }
     let given_up = plan.actions().find_map(|planned| match &planned.action {
@@ -30,11 +26,7 @@ pub fn way_back(tracker: &Tracker, cluster: &str) -> Option<Suggestion> {
     // The restore compares the hosts' directories again, so the plan's best member is good enough.
     let kept = |member: &NamedMember| {
         let path = kept_data_dir(tracker, &member.host)?;
-        Some((
-            member.entry,
-            member.revision,
-            format!("{}:{path}", member.host),
-        ))
+        Some((member.entry, member.revision, format!("{}:{path}", member.host)))
     };
     let candidates = given_up.members.iter().rev().filter_map(kept);
     let (.., source) = candidates.max_by_key(|(entry, revision, _)| (*entry, *revision))?;

@@ -74,10 +74,7 @@ pub(super) fn grouped<'a>(
         let summary = summary(finding);
         match groups.iter_mut().find(|known| known.summary == summary) {
             Some(known) => known.findings.push(finding),
-            None => groups.push(Group {
-                findings: vec![finding],
-                summary,
-            }),
+            None => groups.push(Group { findings: vec![finding], summary }),
         }
     }
     groups.sort_by_key(|group| group.findings[0].cause == Cause::WaitsForQuorum);

@@ -27,12 +27,7 @@ pub struct Diagnosed<'a> {
 
 impl Screen {
     pub fn for_cluster(cluster: Diagnosed<'_>, style: Style, is_verbose: bool) -> Self {
-        let Diagnosed {
-            view,
-            findings,
-            advice,
-            ..
-        } = cluster;
+        let Diagnosed { view, findings, advice, .. } = cluster;
         let mut screen = Self::new(style, is_verbose);
         let state = State::new(view, findings);
         screen.set_state(state.tone, &state.text);
@@ -114,11 +109,7 @@ impl Screen {
             self.warn(text, Vec::new());
         }
 
-        let unchecked = if has_room {
-            not_checked(view)
-        } else {
-            unchecked_data(view)
-        };
+        let unchecked = if has_room { not_checked(view) } else { unchecked_data(view) };
         for what in unchecked {
             self.add_note(Entry::new(Tone::Plain, format!("not checked: {what}")));
         }
@@ -147,9 +138,7 @@ impl Screen {
 
         // An override needs a person's decision, wherever it is offered.
         let alternatives = &mut self.steps.alternatives;
-        let overrides: Vec<_> = alternatives
-            .extract_if(.., |way| way.has_override())
-            .collect();
+        let overrides: Vec<_> = alternatives.extract_if(.., |way| way.has_override()).collect();
         self.steps.choices.splice(..0, overrides);
 
         let not_chosen = advice.not_chosen.iter();
@@ -164,8 +153,7 @@ impl Screen {
             let effect = "starts only that run, without looking at the cluster again";
             let only = Suggestion::new(run.exec_command.clone(), effect);
             self.steps.alternatives.push(only);
-            self.reasoning
-                .push(format!("repair starts with: {}", run.job_text()));
+            self.reasoning.push(format!("repair starts with: {}", run.job_text()));
         }
     }
 }

@@ -122,10 +122,7 @@ impl Screen {
 
     /// Adds something that deserves a look, with the lines below it.
     pub fn warn(&mut self, text: impl Into<String>, details: Vec<String>) {
-        self.add_note(Entry {
-            details,
-            ..Entry::new(Tone::Warn, text)
-        });
+        self.add_note(Entry { details, ..Entry::new(Tone::Warn, text) });
     }
 
     pub const fn steps_mut(&mut self) -> &mut NextSteps {
@@ -135,10 +132,7 @@ impl Screen {
     /// For a screen whose state is said in another way.
     #[must_use]
     pub fn without_state(self) -> Self {
-        Self {
-            state: None,
-            ..self
-        }
+        Self { state: None, ..self }
     }
 
     pub fn text(&self) -> String {
@@ -212,12 +206,7 @@ pub fn cost(plan: &Plan) -> String {
     let impact = Impact::of_plan(plan);
     let loss = losing(&impact.loses.text);
     let starts_empty = plan.requires.iter().any(|planned| {
-        matches!(
-            planned.guard,
-            Guard::Harmless {
-                harm: Harm::EmptyCluster { .. }
-            }
-        )
+        matches!(planned.guard, Guard::Harmless { harm: Harm::EmptyCluster { .. } })
     });
     if starts_empty {
         "starts a cluster without any of the old keys".to_owned()
@@ -267,10 +256,7 @@ mod tests {
     #[test]
     fn a_command_with_an_override_is_never_next() {
         let plain = REPAIR.on("");
-        assert_eq!(
-            advice(NextSteps::run(plain.clone()), false),
-            "next: runbook repair\n"
-        );
+        assert_eq!(advice(NextSteps::run(plain.clone()), false), "next: runbook repair\n");
         assert_eq!(
             advice(NextSteps::run(plain.overrides(["discard-data"])), false),
             "choice: runbook repair --override discard-data --reason TEXT\n"

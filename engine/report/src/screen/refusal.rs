@@ -39,10 +39,7 @@ impl Screen {
         screen.add_guards(&guards, &faults);
         if let Some((findings, view)) = &way.faults {
             let state = State::new(view, findings);
-            screen.add_cause(Entry {
-                is_heading: true,
-                ..Entry::new(state.tone, &state.text)
-            });
+            screen.add_cause(Entry { is_heading: true, ..Entry::new(state.tone, &state.text) });
             screen.add_diagnosis(&state, findings, view);
         }
         screen
@@ -103,8 +100,5 @@ fn state(runbook: &str, guards: &[&RefusingGuard]) -> String {
     if names.is_empty() {
         return format!("{runbook} is refused; nothing was changed.");
     }
-    format!(
-        "{runbook} is refused by {}; nothing was changed.",
-        names.join(", ")
-    )
+    format!("{runbook} is refused by {}; nothing was changed.", names.join(", "))
 }

@@ -30,11 +30,7 @@ pub(super) struct State {
 impl State {
     pub fn new(view: &View, findings: &[Finding]) -> Self {
         let has = |cause| findings.iter().any(|found| found.cause == cause);
-        let bad = |text, includes| Self {
-            tone: Tone::Bad,
-            text,
-            includes,
-        };
+        let bad = |text, includes| Self { tone: Tone::Bad, text, includes };
         if let Some(text) = without_quorum(view) {
             return bad(text, &[]);
         }
@@ -54,19 +50,13 @@ impl State {
             return bad(text, &[]);
         }
         let (tone, text) = with_quorum(view, findings);
-        Self {
-            tone,
-            text,
-            includes: &[],
-        }
+        Self { tone, text, includes: &[] }
     }
 }
 
 /// Every pod of a StatefulSet is meant to be a member, even while the cluster doesn't list it.
 fn serving(view: &View) -> String {
-    let Quorum {
-        healthy, voters, ..
-    } = view.working_quorum();
+    let Quorum { healthy, voters, .. } = view.working_quorum();
     if view.platform().is_orchestrated() && view.specs.len() > voters {
         format!("{healthy} of {} pods serve", view.specs.len())
     } else {
@@ -92,19 +82,13 @@ fn without_quorum(view: &View) -> Option<String> {
     } else if view.has_stale_leader() {
         format!("{UNKNOWN}: too few members are left, but one still reports a leader; ask again.")
     } else if view.quorum().holds() && !now.holds() {
-        format!(
-            "Writes fail: there is a leader, but requests time out ({}).",
-            serving(view)
-        )
+        format!("Writes fail: there is a leader, but requests time out ({}).", serving(view))
     } else if now.voters == 0 {
         "Writes fail: the cluster has no members.".to_owned()
     } else if now.is_lost() {
         format!("Writes fail: NO QUORUM ({}, {needed}).", serving(view))
     } else if !now.holds() {
-        format!(
-            "{UNKNOWN}: {} of {} members couldn't be checked.",
-            now.unknown, now.voters
-        )
+        format!("{UNKNOWN}: {} of {} members couldn't be checked.", now.unknown, now.voters)
     } else {
         return None;
     })
@@ -208,10 +192,8 @@ pub fn result_text(
         |count| format!(", with {}", counted(count, "key")),
     );
     let is_untouched = voters_before.is_none();
-    let is_restored = view
-        .specs
-        .keys()
-        .any(|host| view.data_dir(host).is_some_and(|dir| dir.origin.is_some()));
+    let is_restored =
+        view.specs.keys().any(|host| view.data_dir(host).is_some_and(|dir| dir.origin.is_some()));
     let age_s = view
         .age_of_new_cluster()
         .filter(|age_s| is_untouched && !is_restored && *age_s < NEW_CLUSTER_S);
@@ -239,7 +221,5 @@ pub fn result_text(
         None => "the cluster is healthy".to_owned(),
     };
     let first = format!("{writes}: {}{count}", serving(view));
-    [first, verdict]
-        .map(|text| paragraph("", &text, style) + "\n")
-        .concat()
+    [first, verdict].map(|text| paragraph("", &text, style) + "\n").concat()
 }

@@ -109,10 +109,7 @@ impl AdvisedRun {
     /// The runbook and its parameters.
     pub(crate) fn job_text(&self) -> String {
         let job = &self.remedy.job;
-        let arguments = job
-            .arguments()
-            .into_iter()
-            .map(|pair| format!(" -e {pair}"));
+        let arguments = job.arguments().into_iter().map(|pair| format!(" -e {pair}"));
         job.runbook().to_owned() + &arguments.collect::<String>()
     }
 }
@@ -144,10 +141,7 @@ impl Choice {
             format!("{effect}; {loses}")
         };
 
-        let has_condition = matches!(
-            doubt,
-            Some(Doubt::MayComeBack(_) | Doubt::NotInInventory(_))
-        );
+        let has_condition = matches!(doubt, Some(Doubt::MayComeBack(_) | Doubt::NotInInventory(_)));
         for risk in self.other_risks() {
             if !has_condition || risk != HOSTS_ARE_GONE {
                 text += &format!("\n{risk}");
@@ -162,39 +156,27 @@ fn as_text<S: Serializer>(command: &Command, serializer: S) -> Result<S::Ok, S::
 }
 
 fn next_command<S: Serializer>(steps: &NextSteps, serializer: S) -> Result<S::Ok, S::Error> {
-    steps
-        .next
-        .as_ref()
-        .map(ToString::to_string)
-        .serialize(serializer)
+    steps.next.as_ref().map(ToString::to_string).serialize(serializer)
 }
 
 /// Hosts that do the same, one after the other, share their lines.
 fn procedure_lines(procedure: &Procedure, style: Style) -> Vec<String> {
     let mut lines = vec![String::new(), paragraph("", &procedure.summary, style)];
     lines.extend(
-        procedure
-            .warnings
-            .iter()
-            .map(|text| style.warn(paragraph("warning: ", text, style))),
+        procedure.warnings.iter().map(|text| style.warn(paragraph("warning: ", text, style))),
     );
     let mut blocks: Vec<(Vec<&str>, Vec<String>)> = Vec::new();
     for steps in procedure.steps.chunk_by(|a, b| a.host == b.host) {
         let host = steps[0].host.as_str();
-        let commands: Vec<_> = steps
-            .iter()
-            .map(|step| format!("    {}", escape(&step.command)))
-            .collect();
+        let commands: Vec<_> =
+            steps.iter().map(|step| format!("    {}", escape(&step.command))).collect();
         match blocks.last_mut() {
             Some((hosts, same)) if *same == commands => hosts.push(host),
             _ => blocks.push((vec![host], commands)),
         }
     }
     for (number, (hosts, commands)) in (1..).zip(blocks) {
-        lines.push(style.bold(format!(
-            "{number}. on {}:",
-            escape(&hosts.join(", then on "))
-        )));
+        lines.push(style.bold(format!("{number}. on {}:", escape(&hosts.join(", then on ")))));
         lines.extend(commands);
     }
     lines

@@ -19,10 +19,7 @@ pub fn members_for_bundle(view: &View) -> Value {
 }
 
 fn machine(facts: &HostFacts) -> Value {
-    let line = |line: &LogLine| LogLine {
-        text: line.message(),
-        ..*line
-    };
+    let line = |line: &LogLine| LogLine { text: line.message(), ..*line };
     let file = |(age_s, path): &(i64, String)| json!({ "path": path, "age_s": age_s });
     json!({
         "os": facts.os,

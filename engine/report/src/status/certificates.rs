@@ -14,10 +14,7 @@ pub(crate) const SOON_S: i64 = 30 * 86_400;
 /// The table cell: days until the member's first certificate expires.
 pub(super) fn cell(host: &HostName, view: &View) -> String {
     let certificates = certificates([host], view).into_iter();
-    let first = certificates
-        .filter(|c| c.host.is_some())
-        .map(|c| c.not_after)
-        .min();
+    let first = certificates.filter(|c| c.host.is_some()).map(|c| c.not_after).min();
     match first.map(|end| end - view.now) {
         None => "-".to_owned(),
         Some(..=0) => "expired".to_owned(),
@@ -37,7 +34,5 @@ pub(super) fn explanations(view: &View) -> Vec<Entry> {
         false => "renew with rotate-certs.etcdrb",
     };
     let texts = expiry(&due, view.now).into_iter();
-    texts
-        .map(|text| Entry::new(Tone::Bad, format!("{}; {help}", escape(&text))))
-        .collect()
+    texts.map(|text| Entry::new(Tone::Bad, format!("{}; {help}", escape(&text)))).collect()
 }

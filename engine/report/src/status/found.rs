@@ -33,12 +33,8 @@ pub struct FoundCopy {
 impl FoundCopy {
     pub fn new(listed: ListedCopy, repair_command: Option<String>, now_s: i64) -> Self {
         let parts = [
-            listed
-                .written_s
-                .map(|at_s| format!("written {}", time(at_s))),
-            listed
-                .revision
-                .map(|revision| format!("revision {revision}")),
+            listed.written_s.map(|at_s| format!("written {}", time(at_s))),
+            listed.revision.map(|revision| format!("revision {revision}")),
             listed.caveat.clone(),
         ];
         Self {
@@ -52,13 +48,7 @@ impl FoundCopy {
 
     fn row(&self, number: usize) -> [String; 6] {
         let or_unknown = |cell: Option<String>| cell.unwrap_or_else(|| "?".to_owned());
-        let ListedCopy {
-            revision,
-            keys,
-            contains,
-            caveat,
-            ..
-        } = &self.listed;
+        let ListedCopy { revision, keys, contains, caveat, .. } = &self.listed;
         let contains = (!contains.is_empty()).then(|| format!("contains {}", numbers(contains)));
         let notes: Vec<_> = contains.into_iter().chain(caveat.clone()).collect();
         [
@@ -108,10 +98,7 @@ pub(super) fn table(all: &[FoundCopy], style: Style) -> Vec<String> {
     let shown = shown(all);
     let mut rows = vec![["#", "COPY", "WRITTEN", "REVISION", "KEYS", ""].map(str::to_owned)];
     rows.extend(shown.iter().map(|at| all[*at].row(at + 1)));
-    let mut lines = vec![format!(
-        "{} these copies are on the hosts",
-        style.bold("found:")
-    )];
+    let mut lines = vec![format!("{} these copies are on the hosts", style.bold("found:"))];
     lines.extend(table_lines(&rows, style));
     let hidden = all.len() - shown.len();
     lines.extend((hidden > 0).then(|| format!("  and {hidden} more; `--format json` lists all")));
@@ -121,14 +108,8 @@ pub(super) fn table(all: &[FoundCopy], style: Style) -> Vec<String> {
 /// If the table is too wide, each note moves from the last column to a line below its row.
 fn table_lines(rows: &[[String; 6]], style: Style) -> Vec<String> {
     let indented = |line: &String| format!("  {line}");
-    let whole: Vec<_> = runbook_text::table::lines(rows)
-        .iter()
-        .map(indented)
-        .collect();
-    if whole
-        .iter()
-        .all(|line| console::measure_text_width(line) <= style.width)
-    {
+    let whole: Vec<_> = runbook_text::table::lines(rows).iter().map(indented).collect();
+    if whole.iter().all(|line| console::measure_text_width(line) <= style.width) {
         return whole;
     }
 
@@ -137,11 +118,7 @@ fn table_lines(rows: &[[String; 6]], style: Style) -> Vec<String> {
     for (line, [.., note]) in runbook_text::table::lines(&narrow).iter().zip(rows) {
         lines.push(indented(line));
         if !note.is_empty() {
-            lines.push(wrap(
-                &format!("{NOTE_INDENT}{note}"),
-                style.width,
-                NOTE_INDENT,
-            ));
+            lines.push(wrap(&format!("{NOTE_INDENT}{note}"), style.width, NOTE_INDENT));
         }
     }
     lines

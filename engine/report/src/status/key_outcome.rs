@@ -46,9 +46,9 @@ impl ServingCluster {
         }
         match &plan.forecast.keys {
             _ if remedy.keeps_all => Self::Contained,
-            Some(KeyCount::Counted(loss)) if loss.incomplete.is_none() => Self::Counted {
-                gains_keys: loss.deleted > loss.new,
-            },
+            Some(KeyCount::Counted(loss)) if loss.incomplete.is_none() => {
+                Self::Counted { gains_keys: loss.deleted > loss.new }
+            }
             Some(KeyCount::Counted(_) | KeyCount::Unknown { .. }) | None => Self::Uncounted,
         }
     }
@@ -61,17 +61,11 @@ impl KeyOutcome {
             Some(host) if copy.is_working => (examined.reported_keys(host), 0),
             Some(_) | None => (copy.database.keys, copy.pending_writes.len()),
         };
-        let stake = Stake::of(plan).unwrap_or(Stake {
-            hosts: Vec::new(),
-            kept: Kept::Others,
-        });
+        let stake = Stake::of(plan).unwrap_or(Stake { hosts: Vec::new(), kept: Kept::Others });
         let (kept, pending_writes) = match &stake.kept {
             Kept::Nothing => (Some(0), 0),
             Kept::Snapshot { .. } => (plan.forecast.backup.as_ref().map(|backup| backup.keys), 0),
-            Kept::Survivor { .. } => stake
-                .replacement(planned)
-                .as_ref()
-                .map_or((None, 0), of_copy),
+            Kept::Survivor { .. } => stake.replacement(planned).as_ref().map_or((None, 0), of_copy),
             Kept::Elected if !examined.quorum().holds() => {
                 let newest = newest_data(examined, &stake.hosts);
                 newest.first().map_or((None, 0), of_copy)
@@ -86,10 +80,7 @@ impl KeyOutcome {
         };
         let impact = Impact::of_plan(plan);
         let (lost, loses) = match &remedy.leaves_behind {
-            Some(newer) => (
-                None,
-                format!("the writes that only {newer} has (not counted)"),
-            ),
+            Some(newer) => (None, format!("the writes that only {newer} has (not counted)")),
             None => (impact.lost_keys, impact.loses.text),
         };
         Self {
@@ -166,11 +157,8 @@ mod tests {
 
     #[test]
     fn only_a_count_speaks_for_replacing_a_serving_cluster() {
-        let keeping = |keys, serving| KeyOutcome {
-            kept: Some(keys),
-            serving,
-            ..KeyOutcome::default()
-        };
+        let keeping =
+            |keys, serving| KeyOutcome { kept: Some(keys), serving, ..KeyOutcome::default() };
         let cluster = keeping(100, ServingCluster::NotReplaced);
         let cases = [
             (ServingCluster::Counted { gains_keys: true }, true, true),

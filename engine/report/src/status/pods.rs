@@ -14,19 +14,13 @@ use crate::text::escape;
 pub(super) fn states(view: &View) -> Vec<Entry> {
     let mut names: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for pod in view.specs.keys().filter_map(|host| view.pod(host)) {
-        names
-            .entry((&pod.namespace, pod.to_string()))
-            .or_default()
-            .push(&pod.name);
+        names.entry((&pod.namespace, pod.to_string())).or_default().push(&pod.name);
     }
     let lines = names.iter().map(|((namespace, state), names)| {
         let noun = if names.len() == 1 { "pod" } else { "pods" };
         Entry::new(
             Tone::Plain,
-            escape(&format!(
-                "{noun} {} in {namespace}: {state}",
-                names.join(", ")
-            )),
+            escape(&format!("{noun} {} in {namespace}: {state}", names.join(", "))),
         )
     });
     lines.collect()

@@ -54,12 +54,7 @@ pub struct Question {
 impl Advice {
     /// For advice whose run can't simply start. None if there is nothing to choose.
     pub fn question(&self) -> Option<Question> {
-        let runs = self
-            .run
-            .clone()
-            .map(Choice::from)
-            .into_iter()
-            .chain(self.choices.clone());
+        let runs = self.run.clone().map(Choice::from).into_iter().chain(self.choices.clone());
         let copies = found::answers(&self.found, &self.choices).filter(|_| self.has_rival);
         let mut answers: Vec<_> = runs.map(Box::new).map(Answer::Run).chain(copies).collect();
         let is_best = |answer: &Answer| match answer {
@@ -78,10 +73,7 @@ impl Advice {
                 // A found copy may be of another cluster, so its size recommends nothing.
                 (Answer::Copy { .. }, _) | (_, Answer::Copy { .. }) => false,
             };
-            others
-                .iter()
-                .all(has_fewer)
-                .then_some("it keeps the most keys")
+            others.iter().all(has_fewer).then_some("it keeps the most keys")
         };
         // Who meant the other cluster needs its command, and no answer would lead there.
         self.other_cluster_command.is_none().then_some(Question {
@@ -100,16 +92,9 @@ impl Question {
         };
         let mut lines = vec![style.bold(paragraph("", &heading, style))];
         for (at, answer) in self.answers.iter().enumerate() {
-            lines.push(paragraph(
-                &format!("  {} ", at + 1),
-                &answer.effect(),
-                style,
-            ));
+            lines.push(paragraph(&format!("  {} ", at + 1), &answer.effect(), style));
             let keys = answer.keys();
-            let outcome = [
-                format!("keeps: {}", keys.keeps()),
-                format!("loses: {}", keys.loses()),
-            ];
+            let outcome = [format!("keeps: {}", keys.keeps()), format!("loses: {}", keys.loses())];
             for text in outcome.iter().chain(answer.other_risks()) {
                 lines.push(paragraph("    - ", text, style));
             }

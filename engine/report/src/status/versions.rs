@@ -13,11 +13,8 @@ use crate::screen::Entry;
 use crate::text::escape;
 
 pub(super) fn faults(view: &View) -> Vec<Entry> {
-    let versions: BTreeSet<Version> = view
-        .cluster
-        .serving()
-        .filter_map(|(_, status)| Version::parse(&status.version))
-        .collect();
+    let versions: BTreeSet<Version> =
+        view.cluster.serving().filter_map(|(_, status)| Version::parse(&status.version)).collect();
     versions.into_iter().flat_map(known_faults).collect()
 }
 

@@ -46,12 +46,7 @@ fn shows_why_actions_failed() {
     let mut events = vec![Event::StepStarted { step: 5 }];
     events.extend(work(5, "etcd1", false, vec![done()]));
     let gone = "No space left on device";
-    events.extend(work(
-        5,
-        "etcd2",
-        false,
-        vec![failed(gone, ""), Outcome::NotStarted],
-    ));
+    events.extend(work(5, "etcd2", false, vec![failed(gone, ""), Outcome::NotStarted]));
     events.push(step_ended(5, StepEnd::Failed));
     events.extend(work(5, "etcd1", true, vec![done()]));
     let mut run = recorded_events("restore");

@@ -23,20 +23,13 @@ fn assert_harmless(text: &str) {
 #[test]
 fn escapes_output_of_hosts() {
     let mut events = vec![Event::StepStarted { step: 5 }];
-    events.extend(work(
-        5,
-        "etcd1",
-        false,
-        vec![failed(HOSTILE, &format!("one\n{HOSTILE}\nlast"))],
-    ));
+    events.extend(work(5, "etcd1", false, vec![failed(HOSTILE, &format!("one\n{HOSTILE}\nlast"))]));
     events.push(step_ended(5, StepEnd::Failed));
     let reason = HOSTILE.to_owned();
     assert_harmless(&summary_after(
         is_start_of(5),
         events,
-        RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        },
+        RunEnd::Failed { reason: StopReason::Failure(reason) },
     ));
 }
 
@@ -62,14 +55,7 @@ fn escapes_plans_and_events() {
             }
         }
     }
-    assert_harmless(&human(
-        &plan,
-        Style::PLAIN,
-        Detail {
-            diff: true,
-            ..Detail::VERBOSE
-        },
-    ));
+    assert_harmless(&human(&plan, Style::PLAIN, Detail { diff: true, ..Detail::VERBOSE }));
     assert_harmless(&markdown(&plan, Detail::VERBOSE, None));
     assert_harmless(&html(&plan, Detail::VERBOSE, None).unwrap());
     let event = Event::RunStarted {
@@ -150,9 +136,9 @@ fn replace_texts(value: &mut serde_json::Value, replacement: &str) {
                 }
             }
         }
-        serde_json::Value::Array(items) => items
-            .iter_mut()
-            .for_each(|item| replace_texts(item, replacement)),
+        serde_json::Value::Array(items) => {
+            items.iter_mut().for_each(|item| replace_texts(item, replacement))
+        }
         serde_json::Value::String(text) => replacement.clone_into(text),
         _ => {}
     }
@@ -180,9 +166,7 @@ fn assert_no_markup(page: &str, injected: &str) {
             None if ticks.len() >= 3 => fence = Some(ticks),
             None => {
                 let text = outside_code(line);
-                let text = text
-                    .replace("<details><summary>", "")
-                    .replace("</summary>", "");
+                let text = text.replace("<details><summary>", "").replace("</summary>", "");
                 let text = text.replace("</details>", "");
                 for bad in ["<", "](", "://", "www.", "@e", "| a |", "# owned"] {
                     assert!(!text.contains(bad), "{bad} from {injected:?} in {line:?}");
@@ -249,18 +233,12 @@ fn no_run_value_becomes_markup() {
         events.extend(work(5, "etcd1", false, vec![failed(injected, injected)]));
         events.push(step_ended(5, StepEnd::Failed));
         let reason = injected.to_owned();
-        events.push(Event::RunEnded {
-            end: RunEnd::Failed {
-                reason: StopReason::Failure(reason),
-            },
-        });
+        events
+            .push(Event::RunEnded { end: RunEnd::Failed { reason: StopReason::Failure(reason) } });
         let records = crate::support::journal("restore", is_start_of(5), events);
         let review = review_run(&records, Detail::VERBOSE, "").unwrap();
         assert_no_markup(&runbook_report::review::markdown(&review, None), injected);
-        assert_only_template_tags(
-            &runbook_report::review::html(&review, None).unwrap(),
-            injected,
-        );
+        assert_only_template_tags(&runbook_report::review::html(&review, None).unwrap(), injected);
     }
 }
 
@@ -281,10 +259,7 @@ fn assert_only_template_tags(page: &str, injected: &str) {
         while let Some(at) = rest.find('=') {
             let attribute = rest[..at].rsplit(' ').next().unwrap();
             let known = ["class", "style", "title", "id", "colspan", "data-label"];
-            assert!(
-                known.contains(&attribute),
-                "{attribute} in <{tag}> from {injected:?}"
-            );
+            assert!(known.contains(&attribute), "{attribute} in <{tag}> from {injected:?}");
             let value = rest[at + 1..].strip_prefix('"').unwrap();
             rest = &value[value.find('"').unwrap() + 1..];
         }

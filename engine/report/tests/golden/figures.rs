@@ -15,30 +15,18 @@ use runbook_report::style::Style;
 use crate::support::{done, failed, host, is_start_of, journal, plan, step_ended, work};
 
 const fn quorum(healthy: usize, voters: usize) -> Quorum {
-    Quorum {
-        voters,
-        healthy,
-        unknown: 0,
-    }
+    Quorum { voters, healthy, unknown: 0 }
 }
 
 fn stop_step() -> usize {
-    plan("restore")
-        .steps()
-        .find(|step| step.title == "Stop etcd")
-        .unwrap()
-        .number
+    plan("restore").steps().find(|step| step.title == "Stop etcd").unwrap().number
 }
 
 /// The restore until it has stopped these members one after another. Events are 150 ms apart.
 fn stopped(hosts: &[&str], then: Vec<Event>) -> Vec<Record> {
     let step = stop_step();
     let mut events = vec![Event::StepStarted { step }];
-    events.extend(
-        hosts
-            .iter()
-            .flat_map(|host| work(step, host, false, vec![done()])),
-    );
+    events.extend(hosts.iter().flat_map(|host| work(step, host, false, vec![done()])));
     journal("restore", is_start_of(step), [events, then].concat())
 }
 
@@ -60,9 +48,7 @@ fn a_step_takes_as_long_as_all_its_batches() {
 
 #[test]
 fn an_outage_lasts_from_the_loss_of_quorum_until_it_is_seen_again() {
-    let seen = [0, 2, 3].map(|healthy| Event::QuorumSeen {
-        quorum: quorum(healthy, 3),
-    });
+    let seen = [0, 2, 3].map(|healthy| Event::QuorumSeen { quorum: quorum(healthy, 3) });
     let records = stopped(&["etcd1", "etcd2", "etcd3"], seen.to_vec());
     assert_eq!(Impact::of_journal(&records).unwrap().outage_ms, Some(600));
     let open = Impact::of_journal(&records[..records.len() - 2]).unwrap();
@@ -85,8 +71,7 @@ fn a_change_of_size_is_no_loss_of_quorum() {
 #[test]
 fn a_loss_of_quorum_outside_an_outage_is_never_green() {
     let mut plan = plan("restore");
-    plan.items
-        .retain(|item| !matches!(item, PlanItem::OutageBegins { .. } | PlanItem::OutageEnds));
+    plan.items.retain(|item| !matches!(item, PlanItem::OutageBegins { .. } | PlanItem::OutageEnds));
     assert!(markdown(&plan, Detail::BRIEF, None).starts_with("## RISKY"));
     assert!(human(&plan, Style::PLAIN, Detail::BRIEF).contains("NO QUORUM outside an outage"));
 }
@@ -97,12 +82,7 @@ fn later_writes_are_shown_whenever_the_run_would_discard_them() {
         let mut plan = plan("restore");
         plan.quorum_before = quorum(healthy, 3);
         plan.forecast.keys = Some(KeyCount::Counted(KeyLoss::default()));
-        plan.losses = vec![Loss {
-            host: host("etcd1"),
-            lacks: None,
-            until,
-            is_read_in_run: false,
-        }];
+        plan.losses = vec![Loss { host: host("etcd1"), lacks: None, until, is_read_in_run: false }];
         let loses = Impact::of_plan(&plan).loses.text;
         loses.contains("any write after this plan")
     };
@@ -121,13 +101,8 @@ fn a_loss_beside_the_counted_keys_is_never_called_nothing() {
 
     let mut with_v2 = plan.clone();
     let hosts = vec![host("etcd1")];
-    with_v2.requires[0].guard = Guard::Harmless {
-        harm: Harm::V2Keys { hosts },
-    };
-    assert_eq!(
-        Impact::of_plan(&with_v2).loses.text,
-        "all keys of the v2 API"
-    );
+    with_v2.requires[0].guard = Guard::Harmless { harm: Harm::V2Keys { hosts } };
+    assert_eq!(Impact::of_plan(&with_v2).loses.text, "all keys of the v2 API");
 
     plan.quorum_before = quorum(0, 4);
     assert_eq!(
@@ -140,10 +115,7 @@ fn a_loss_beside_the_counted_keys_is_never_called_nothing() {
 fn a_cluster_without_a_serving_member_is_down_unless_none_was_checked() {
     let down = |unknown| {
         let mut plan = plan("restore");
-        plan.quorum_before = Quorum {
-            unknown,
-            ..quorum(0, 3)
-        };
+        plan.quorum_before = Quorum { unknown, ..quorum(0, 3) };
         Impact::of_plan(&plan).down.text
     };
     let expected =
@@ -188,9 +160,7 @@ fn an_action_that_failed_is_not_listed_as_done() {
 
 #[test]
 fn the_journal_of_a_run_on_hosts_without_etcd_misses_no_quorum() {
-    let seen = Event::QuorumSeen {
-        quorum: quorum(0, 3),
-    };
+    let seen = Event::QuorumSeen { quorum: quorum(0, 3) };
     let mut records = journal("deploy", is_start_of(1), vec![seen]);
     let Event::RunStarted { plan, .. } = &mut records[0].event else {
         panic!("the run starts with something else");

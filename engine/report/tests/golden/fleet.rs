@@ -34,24 +34,14 @@ fn markdown(unusual: usize, refused: usize) -> String {
     let mut outlines: Vec<_> = (0..=unusual).map(outline).collect();
     outlines.resize(500, outline(unusual));
     let name = |at| format!("production-eu-central-{at:03}");
-    let entry = |at| ClusterEntry {
-        name: name(at),
-        changes: true,
-        ..ClusterEntry::default()
-    };
-    let mut plan = FleetPlan {
-        clusters: (0..500).map(entry).collect(),
-        ..FleetPlan::default()
-    };
+    let entry = |at| ClusterEntry { name: name(at), changes: true, ..ClusterEntry::default() };
+    let mut plan = FleetPlan { clusters: (0..500).map(entry).collect(), ..FleetPlan::default() };
     Waves::default().assign(&mut plan.clusters);
-    let left_out = |at| LeftOut {
-        name: name(500 + at),
-        reason: format!("@all host {at} <b>is down</b>"),
-    };
+    let left_out =
+        |at| LeftOut { name: name(500 + at), reason: format!("@all host {at} <b>is down</b>") };
     let refused: Vec<_> = (0..refused).map(left_out).collect();
-    let review = review_fleet(&plan, &outlines, &refused, Detail::BRIEF, |at| {
-        Ok::<_, ()>(plan_of(at))
-    });
+    let review =
+        review_fleet(&plan, &outlines, &refused, Detail::BRIEF, |at| Ok::<_, ()>(plan_of(at)));
     fleet_markdown(&review.unwrap(), None)
 }
 
@@ -59,18 +49,11 @@ fn markdown(unusual: usize, refused: usize) -> String {
 fn the_review_of_500_clusters_fits_into_a_comment() {
     let similar = markdown(0, 0);
     assert!(similar.len() <= LIMIT && similar.contains("### 500 clusters: "));
-    assert!(
-        !similar.contains("not shown") && !similar.contains("too long"),
-        "{similar}"
-    );
+    assert!(!similar.contains("not shown") && !similar.contains("too long"), "{similar}");
 
     let varied = markdown(40, 300);
     assert!(varied.len() <= LIMIT, "{}", varied.len());
-    let at = |text| {
-        varied
-            .find(text)
-            .unwrap_or_else(|| panic!("no `{text}`: {varied}"))
-    };
+    let at = |text| varied.find(text).unwrap_or_else(|| panic!("no `{text}`: {varied}"));
     assert!(
         at("**refused:**") < at("### 1 cluster: ")
             && at("### 1 cluster: ") < at("### 460 clusters: ")
@@ -94,27 +77,13 @@ fn the_live_view_fits_a_window() {
             _ => (at / 30 + 2, Phase::Waiting, ""),
         };
         let (name, note) = (format!("eu-{at}"), note.to_owned());
-        Progress {
-            name,
-            wave,
-            phase,
-            note,
-        }
+        Progress { name, wave, phase, note }
     };
-    let style = Style {
-        color: false,
-        width: 80,
-    };
+    let style = Style { color: false, width: 80 };
     let text = waves_text(&Vec::from_iter((0..500).map(cluster)), style);
     assert!(text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80));
     let lines: Vec<_> = text.lines().collect();
-    assert_eq!(
-        lines[1],
-        "wave 2  ██████░░░░░░░░░░░░░░  1 failed, 20 running, 9 baking"
-    );
-    assert!(
-        lines[2].starts_with("  eu-30  failed  etcd2 \\u{1b}[2J"),
-        "{text}"
-    );
+    assert_eq!(lines[1], "wave 2  ██████░░░░░░░░░░░░░░  1 failed, 20 running, 9 baking");
+    assert!(lines[2].starts_with("  eu-30  failed  etcd2 \\u{1b}[2J"), "{text}");
     assert!(text.ends_with("500 clusters: 1 failed, 20 running, 9 baking, 469 waiting, 1 done"));
 }

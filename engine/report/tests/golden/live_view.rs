@@ -20,10 +20,7 @@ struct FrameTerm {
 
 impl FrameTerm {
     fn new(height: u16, width: u16) -> Self {
-        Self {
-            term: InMemoryTerm::new(height, width),
-            frame: Arc::default(),
-        }
+        Self { term: InMemoryTerm::new(height, width), frame: Arc::default() }
     }
 
     fn contents(&self) -> String {
@@ -86,10 +83,7 @@ impl Window {
     fn new(width: u16) -> Self {
         let term = FrameTerm::new(40, width);
         let target = ProgressDrawTarget::term_like(Box::new(term.clone()));
-        let style = Style {
-            color: false,
-            width: usize::from(width),
-        };
+        let style = Style { color: false, width: usize::from(width) };
         Self {
             live: LiveView::with_bars(MultiProgress::with_draw_target(target), style),
             tracker: Tracker::default(),
@@ -112,11 +106,7 @@ impl Window {
     /// What is on the terminal. Spinners depend on the time, so they're replaced by `*`.
     fn contents(&self) -> String {
         let replace_spinner = |c: char| {
-            if ('\u{2800}'..='\u{28ff}').contains(&c) {
-                '*'
-            } else {
-                c
-            }
+            if ('\u{2800}'..='\u{28ff}').contains(&c) { '*' } else { c }
         };
         self.term.contents().chars().map(replace_spinner).collect()
     }
@@ -125,10 +115,7 @@ impl Window {
 /// The recorded restore up to the start of a step's work, followed by `more`.
 fn events_until(step: usize, more: Vec<Event>) -> Vec<TimedEvent> {
     let recorded = recorded_events("restore");
-    let start = recorded
-        .iter()
-        .position(|timed| is_start_of(step)(&timed.event))
-        .unwrap();
+    let start = recorded.iter().position(|timed| is_start_of(step)(&timed.event)).unwrap();
     let mut events: Vec<TimedEvent> = Vec::new();
     for (index, timed) in recorded.into_iter().enumerate() {
         let is_before_work = matches!(
@@ -146,12 +133,7 @@ fn events_until(step: usize, more: Vec<Event>) -> Vec<TimedEvent> {
 }
 
 fn output(step: usize, name: &str, line: &str, transfer: Option<(u64, u64)>) -> Event {
-    Event::Output {
-        step,
-        host: host(name),
-        line: line.to_owned(),
-        transfer,
-    }
+    Event::Output { step, host: host(name), line: line.to_owned(), transfer }
 }
 
 #[test]
@@ -162,12 +144,7 @@ fn shows_a_lane_per_host() {
             6,
             vec![
                 output(6, "etcd1", "restored snapshot", None),
-                output(
-                    6,
-                    "etcd2",
-                    &"a line much longer than the window is wide ".repeat(9),
-                    None,
-                ),
+                output(6, "etcd2", &"a line much longer than the window is wide ".repeat(9), None),
             ],
         ));
         assert_snapshot!(format!("lanes_{width}"), window.contents());
@@ -177,10 +154,7 @@ fn shows_a_lane_per_host() {
 #[test]
 fn shows_upload_progress() {
     let mut window = Window::new(80);
-    window.show(events_until(
-        1,
-        vec![output(1, "etcd1", "", Some((12 << 20, 80 << 20)))],
-    ));
+    window.show(events_until(1, vec![output(1, "etcd1", "", Some((12 << 20, 80 << 20)))]));
     assert_snapshot!(window.contents());
 }
 
@@ -198,10 +172,7 @@ fn shows_stop_request_and_clears_view() {
     window.show(events_until(6, vec![Event::StopRequested]));
     window.show([TimedEvent {
         at_ms: 0,
-        event: Event::StepEnded {
-            step: 6,
-            end: StepEnd::Interrupted,
-        },
+        event: Event::StepEnded { step: 6, end: StepEnd::Interrupted },
     }]);
     window.live.finish();
     assert_snapshot!(window.contents());

@@ -7,14 +7,7 @@ use crate::support::{TERMINAL, plan};
 
 #[test]
 fn deploy_with_diffs() {
-    assert_snapshot!(human(
-        &plan("deploy"),
-        TERMINAL,
-        Detail {
-            diff: true,
-            ..Detail::VERBOSE
-        }
-    ));
+    assert_snapshot!(human(&plan("deploy"), TERMINAL, Detail { diff: true, ..Detail::VERBOSE }));
 }
 
 #[test]
@@ -51,14 +44,9 @@ fn plan_ends_with_verdict_and_four_lines() {
     let text = human(&refused_plan(), TERMINAL, Detail::BRIEF);
     let end = &text[text.rfind("Plan:").unwrap()..];
     assert!(end.contains("REFUSED by"), "{end}");
-    let labels = end
-        .lines()
-        .filter_map(|line| line.split(' ').next())
-        .filter(|word| !word.is_empty());
-    assert_eq!(
-        Vec::from_iter(labels),
-        ["Plan:", "Does", "Down", "Loses", "Undo"]
-    );
+    let labels =
+        end.lines().filter_map(|line| line.split(' ').next()).filter(|word| !word.is_empty());
+    assert_eq!(Vec::from_iter(labels), ["Plan:", "Does", "Down", "Loses", "Undo"]);
 }
 
 #[test]
@@ -71,28 +59,11 @@ fn json_round_trips() {
 #[test]
 fn colors_do_not_change_text() {
     let plan = refused_plan();
-    let colored = Style {
-        color: true,
-        ..TERMINAL
-    };
-    let text = human(
-        &plan,
-        colored,
-        Detail {
-            diff: true,
-            ..Detail::VERBOSE
-        },
-    );
+    let colored = Style { color: true, ..TERMINAL };
+    let text = human(&plan, colored, Detail { diff: true, ..Detail::VERBOSE });
     assert!(text.contains('\u{1b}'));
     assert_eq!(
         console::strip_ansi_codes(&text),
-        human(
-            &plan,
-            TERMINAL,
-            Detail {
-                diff: true,
-                ..Detail::VERBOSE
-            }
-        )
+        human(&plan, TERMINAL, Detail { diff: true, ..Detail::VERBOSE })
     );
 }

@@ -25,10 +25,7 @@ fn finished_rehearsal() {
 
 #[test]
 fn only_rehearsals_have_times() {
-    assert_eq!(
-        rehearsal_times(&journal("restore", |_| false, vec![])),
-        None
-    );
+    assert_eq!(rehearsal_times(&journal("restore", |_| false, vec![])), None);
     assert_eq!(rehearsal_times(&[]), None);
 }
 
@@ -36,26 +33,13 @@ fn only_rehearsals_have_times() {
 fn slowest_host_counts() {
     let mut records = rehearsal();
     for record in &mut records {
-        if let Event::WorkEnded {
-            step: 6,
-            host,
-            took_ms,
-            ..
-        } = &mut record.event
-        {
-            *took_ms = if host.as_str() == "etcd2" {
-                61_000
-            } else {
-                9_000
-            };
+        if let Event::WorkEnded { step: 6, host, took_ms, .. } = &mut record.event {
+            *took_ms = if host.as_str() == "etcd2" { 61_000 } else { 9_000 };
         }
     }
     let times = rehearsal_times(&records).unwrap();
     let restore = &times.phases[2];
-    assert_eq!(
-        (restore.counts_ms, restore.hosts_ms[&host("etcd1")]),
-        (61_000, 9_000)
-    );
+    assert_eq!((restore.counts_ms, restore.hosts_ms[&host("etcd1")]), (61_000, 9_000));
     let all: u64 = times.phases.iter().map(|p| p.counts_ms).sum();
     assert_eq!(times.estimate_ms, Some(all + times.checks_ms));
 }
@@ -65,15 +49,8 @@ fn failed_read_back_gives_no_recovery_time() {
     let reason = "the copy has 6 keys at revision 3, but the snapshot has 7";
     let mut after = vec![Event::StepStarted { step: 8 }];
     after.extend(work(8, "etcd1", false, vec![failed(reason, "")]));
-    after.push(Event::RollbackStarted {
-        reason: StopReason::Failure(reason.to_owned()),
-    });
-    after.extend(work(
-        7,
-        "etcd1",
-        true,
-        vec![Outcome::Done { changed: true }],
-    ));
+    after.push(Event::RollbackStarted { reason: StopReason::Failure(reason.to_owned()) });
+    after.extend(work(7, "etcd1", true, vec![Outcome::Done { changed: true }]));
     after.push(Event::RunEnded {
         end: RunEnd::RolledBack {
             reason: StopReason::Failure(reason.to_owned()),

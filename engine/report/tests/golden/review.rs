@@ -26,20 +26,12 @@ fn converged_plan() -> Plan {
 
 #[test]
 fn deploy_on_bare_hosts() {
-    assert_snapshot!(markdown(
-        &fixture_plan("deploy-bare"),
-        Detail::BRIEF,
-        Some(&footer())
-    ));
+    assert_snapshot!(markdown(&fixture_plan("deploy-bare"), Detail::BRIEF, Some(&footer())));
 }
 
 #[test]
 fn restore_of_failed_cluster() {
-    assert_snapshot!(markdown(
-        &fixture_plan("restore-dead"),
-        Detail::VERBOSE,
-        None
-    ));
+    assert_snapshot!(markdown(&fixture_plan("restore-dead"), Detail::VERBOSE, None));
 }
 
 #[test]
@@ -124,11 +116,7 @@ fn half_done() -> Vec<Record> {
     events.extend(work(6, "etcd2", false, vec![no_room]));
     events.push(step_ended(6, StepEnd::Failed));
     let reason = "step 6 failed on `etcd2`: exit status 1".to_owned();
-    events.push(Event::RunEnded {
-        end: RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        },
-    });
+    events.push(Event::RunEnded { end: RunEnd::Failed { reason: StopReason::Failure(reason) } });
     journal("restore", is_start_of(6), events)
 }
 
@@ -142,10 +130,7 @@ fn journal_without_end_is_not_finished() {
     let records = journal("restore", is_start_of(6), Vec::new());
     let text = page(&records);
     assert!(text.starts_with("## NOT FINISHED: `restore`"), "{text}");
-    assert!(
-        text.contains("runbook resume 20261123T064013Z-restore-e817b3"),
-        "{text}"
-    );
+    assert!(text.contains("runbook resume 20261123T064013Z-restore-e817b3"), "{text}");
     assert!(review_run(&[], Detail::BRIEF, "").is_none());
 }
 
@@ -161,10 +146,7 @@ fn huge_plan(hosts: usize, lines: usize) -> Plan {
                 work.host = crate::support::host(&format!("etcd-{n:04}"));
                 for action in &mut work.actions {
                     action.summary = format!("{} of {n}", action.summary);
-                    if let Change::Changes {
-                        diff: Some(diff), ..
-                    } = &mut action.change
-                    {
+                    if let Change::Changes { diff: Some(diff), .. } = &mut action.change {
                         *diff += &format!("+# line {n}\n").repeat(lines);
                     }
                 }
@@ -179,28 +161,15 @@ fn huge_plan(hosts: usize, lines: usize) -> Plan {
 fn markdown_fits_a_comment_and_says_what_is_missing() {
     for (hosts, lines) in [(1, 5_000), (3, 800), (40, 50), (250, 3)] {
         let text = markdown(&huge_plan(hosts, lines), Detail::BRIEF, Some(&footer()));
-        assert!(
-            text.chars().count() < 65_000,
-            "{hosts} hosts: {}",
-            text.len()
-        );
+        assert!(text.chars().count() < 65_000, "{hosts} hosts: {}", text.len());
         assert!(text.contains("not shown here"), "{hosts} hosts");
         assert!(text.contains("--format json"), "{hosts} hosts");
         assert!(text.contains("### To run this plan"), "{hosts} hosts");
-        assert_eq!(
-            text.matches("<details>").count(),
-            text.matches("</details>").count()
-        );
+        assert_eq!(text.matches("<details>").count(), text.matches("</details>").count());
     }
     let review = runbook_report::review::review_plan(&huge_plan(40, 1), Detail::BRIEF);
-    let mut risks = review
-        .risks
-        .iter()
-        .filter(|r| r.title == "Step 1 has no undo");
-    assert_eq!(
-        risks.next_back().unwrap().text,
-        "and 37 more, listed in the step below"
-    );
+    let mut risks = review.risks.iter().filter(|r| r.title == "Step 1 has no undo");
+    assert_eq!(risks.next_back().unwrap().text, "and 37 more, listed in the step below");
     // Nothing is left out if the page is short enough.
     assert!(
         !markdown(&fixture_plan("deploy-bare"), Detail::BRIEF, None).contains("not shown here")
@@ -229,11 +198,7 @@ fn plan_with_long_texts_fits_a_comment() {
     let text = markdown(
         &plan,
         Detail::BRIEF,
-        Some(&Footer {
-            origin: Vec::new(),
-            command: long,
-            digest: None,
-        }),
+        Some(&Footer { origin: Vec::new(), command: long, digest: None }),
     );
     assert!(text.len() <= LIMIT, "{}", text.len());
     assert!(text.starts_with("## NOT READY"));
@@ -248,14 +213,8 @@ fn run_with_long_texts_fits_a_comment() {
     plan.cluster.clone_from(&long);
     plan.warnings = vec![long.clone(); 60];
     plan.parameters = vec![plan.parameters[0].clone(); 300];
-    let hosts: Vec<_> = plan
-        .steps()
-        .nth(3)
-        .unwrap()
-        .work
-        .iter()
-        .map(|w| w.host.to_string())
-        .collect();
+    let hosts: Vec<_> =
+        plan.steps().nth(3).unwrap().work.iter().map(|w| w.host.to_string()).collect();
     let mut events = vec![
         Event::RunStarted {
             plan: Box::new(plan),
@@ -270,17 +229,11 @@ fn run_with_long_texts_fits_a_comment() {
         events.extend(work(4, host, false, vec![out]));
     }
     events.push(Event::RunEnded {
-        end: RunEnd::Failed {
-            reason: StopReason::Failure(long.clone()),
-        },
+        end: RunEnd::Failed { reason: StopReason::Failure(long.clone()) },
     });
     let records = journal("deploy", |_| true, events);
     let review = review_run(&records, Detail::BRIEF, "").unwrap();
-    let footer = Footer {
-        origin: Vec::new(),
-        command: long.clone(),
-        digest: Some(long),
-    };
+    let footer = Footer { origin: Vec::new(), command: long.clone(), digest: Some(long) };
     let text = runbook_report::review::markdown(&review, Some(&footer));
     assert!(text.len() <= LIMIT, "{}", text.len());
     assert!(text.contains("failures not shown here"), "{text}");
@@ -288,12 +241,7 @@ fn run_with_long_texts_fits_a_comment() {
 
 #[test]
 fn html_is_complete_and_self_contained() {
-    let run = review_run(
-        &journal("restore", |_| false, Vec::new()),
-        Detail::BRIEF,
-        "",
-    )
-    .unwrap();
+    let run = review_run(&journal("restore", |_| false, Vec::new()), Detail::BRIEF, "").unwrap();
     let pages = [
         html(&fixture_plan("deploy-bare"), Detail::BRIEF, Some(&footer())).unwrap(),
         html(&fixture_plan("restore-live"), Detail::BRIEF, None).unwrap(),
@@ -304,14 +252,10 @@ fn html_is_complete_and_self_contained() {
     ];
     for page in pages {
         assert!(page.starts_with("<!doctype html>"), "{page}");
-        for outside in [
-            "<script", "<link", "<img", "src=", "href=", "@import", "url(",
-        ] {
+        for outside in ["<script", "<link", "<img", "src=", "href=", "@import", "url("] {
             assert!(!page.contains(outside), "{outside}");
         }
-        for tag in [
-            "details", "section", "table", "ul", "li", "span", "div", "pre",
-        ] {
+        for tag in ["details", "section", "table", "ul", "li", "span", "div", "pre"] {
             let opened = page.matches(&format!("<{tag}>")).count()
                 + page.matches(&format!("<{tag} ")).count();
             assert_eq!(opened, page.matches(&format!("</{tag}>")).count(), "{tag}");
@@ -342,10 +286,8 @@ fn timeline_cuts_out_pauses() {
     let hour = 3_600_000;
     let mut records = half_done();
     let complete = journal("restore", |_| false, Vec::new());
-    let start = complete
-        .iter()
-        .position(|r| matches!(r.event, Event::StepStarted { step: 6 }))
-        .unwrap();
+    let start =
+        complete.iter().position(|r| matches!(r.event, Event::StepStarted { step: 6 })).unwrap();
     let locked = complete[1].clone();
     let delay = records.last().unwrap().at_ms + hour - locked.at_ms;
     let resumed = std::iter::once(locked).chain(complete[start..].iter().cloned());

@@ -21,12 +21,7 @@ fn run_in_plain_lines() {
             out += &format!("{line}\n");
         }
     }
-    out += &summary(
-        &tracker,
-        tracker.started_ms + 4_100,
-        TERMINAL,
-        " -i prod.inv",
-    );
+    out += &summary(&tracker, tracker.started_ms + 4_100, TERMINAL, " -i prod.inv");
     assert_snapshot!(out);
 }
 
@@ -66,9 +61,7 @@ fn step_failed_on_one_host() {
     assert_snapshot!(summary_after(
         is_start_of(6),
         events,
-        RunEnd::Failed {
-            reason: StopReason::Failure(reason)
-        }
+        RunEnd::Failed { reason: StopReason::Failure(reason) }
     ));
 }
 
@@ -84,9 +77,7 @@ fn reports_same_failure_once() {
     let text = summary_after(
         is_start_of(1),
         events,
-        RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        },
+        RunEnd::Failed { reason: StopReason::Failure(reason) },
     );
     assert_eq!(text.matches("no room").count(), 1, "{text}");
     assert_snapshot!(text);
@@ -95,17 +86,11 @@ fn reports_same_failure_once() {
 #[test]
 fn step_with_unknown_outcome() {
     let mut events = vec![Event::StepStarted { step: 5 }];
-    let lost = Outcome::Unknown {
-        reason: "the connection was lost".to_owned(),
-    };
+    let lost = Outcome::Unknown { reason: "the connection was lost".to_owned() };
     events.extend(work(5, "etcd1", false, vec![lost]));
     events.push(step_ended(5, StepEnd::Unknown));
     let reason = "the connection to `etcd1` was lost".to_owned();
-    assert_snapshot!(summary_after(
-        is_start_of(5),
-        events,
-        RunEnd::Unknown { reason }
-    ));
+    assert_snapshot!(summary_after(is_start_of(5), events, RunEnd::Unknown { reason }));
 }
 
 fn violated_guard(step: Option<usize>, text: &str) -> Event {
@@ -133,9 +118,7 @@ fn guard_refused_in_step() {
     let text = summary_after(
         is_start_of(6),
         events,
-        RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        },
+        RunEnd::Failed { reason: StopReason::Failure(reason) },
     );
     assert!(!text.contains("step \"Restore\""), "shipped source: {text}");
     assert_snapshot!(text);
@@ -149,19 +132,15 @@ fn guard_refused_at_start() {
     assert_snapshot!(summary_after(
         first,
         events,
-        RunEnd::Refused {
-            reason: StopReason::Failure(reason)
-        }
+        RunEnd::Refused { reason: StopReason::Failure(reason) }
     ));
 }
 
 /// The guard didn't hold at first, but that isn't why the run stopped.
 #[test]
 fn does_not_blame_a_guard_that_held_in_time() {
-    let mut events = vec![
-        Event::StepStarted { step: 7 },
-        violated_guard(Some(7), "cluster-healthy(members)"),
-    ];
+    let mut events =
+        vec![Event::StepStarted { step: 7 }, violated_guard(Some(7), "cluster-healthy(members)")];
     let out = vec![failed("exit status 1", "")];
     events.extend(work(7, "etcd1", false, out));
     events.push(step_ended(7, StepEnd::Failed));
@@ -169,9 +148,7 @@ fn does_not_blame_a_guard_that_held_in_time() {
     let text = summary_after(
         is_start_of(7),
         events,
-        RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        },
+        RunEnd::Failed { reason: StopReason::Failure(reason) },
     );
     assert!(!text.contains("doesn't hold"), "{text}");
     assert!(text.contains("Undo   not possible"), "{text}");
@@ -209,10 +186,7 @@ fn rolled_back_run_needs_another_file_for_its_snapshot() {
         tracker.apply(0, &event);
     }
     let (reason, except) = ("no leader".to_owned(), Vec::new());
-    let end = RunEnd::RolledBack {
-        reason: StopReason::Failure(reason),
-        except,
-    };
+    let end = RunEnd::RolledBack { reason: StopReason::Failure(reason), except };
     tracker.apply(0, &Event::RunEnded { end });
     let text = summary(&tracker, 0, TERMINAL, "");
     let advice = "to do: fix the cause, then run the same command with another file than\n  `/srv/before.db`";
@@ -229,15 +203,9 @@ fn undone(outcome: Outcome) -> Vec<Event> {
         vec![failed("exit status 1", "mv: Device or resource busy")],
     ));
     events.push(step_ended(5, StepEnd::Failed));
-    events.push(Event::RollbackStarted {
-        reason: StopReason::Failure("exit status 1".to_owned()),
-    });
+    events.push(Event::RollbackStarted { reason: StopReason::Failure("exit status 1".to_owned()) });
     for host in ["etcd1", "etcd2", "etcd3"] {
-        let out = if host == "etcd2" {
-            outcome.clone()
-        } else {
-            done()
-        };
+        let out = if host == "etcd2" { outcome.clone() } else { done() };
         events.extend(work(4, host, true, vec![out]));
     }
     events
@@ -249,10 +217,7 @@ fn rolled_back_run() {
     assert_snapshot!(summary_after(
         is_start_of(5),
         undone(done()),
-        RunEnd::RolledBack {
-            reason: StopReason::Failure(reason.clone()),
-            except: Vec::new()
-        }
+        RunEnd::RolledBack { reason: StopReason::Failure(reason.clone()), except: Vec::new() }
     ));
     assert_snapshot!(summary_after(
         is_start_of(5),
@@ -268,11 +233,7 @@ fn rolled_back_run() {
 fn stuck_run() {
     let events = undone(failed("etcd did not start", "bind: address already in use"));
     let reason = "undo of step 4 failed on `etcd2`".to_owned();
-    assert_snapshot!(summary_after(
-        is_start_of(5),
-        events,
-        RunEnd::Stuck { reason }
-    ));
+    assert_snapshot!(summary_after(is_start_of(5), events, RunEnd::Stuck { reason }));
 }
 
 #[test]
@@ -290,16 +251,9 @@ fn interrupted_run() {
 
 #[test]
 fn unreachable_host() {
-    let events = vec![
-        Event::StepStarted { step: 4 },
-        step_ended(4, StepEnd::Unreachable),
-    ];
+    let events = vec![Event::StepStarted { step: 4 }, step_ended(4, StepEnd::Unreachable)];
     let reason = "`etcd2` didn't respond within 10 s".to_owned();
-    assert_snapshot!(summary_after(
-        is_start_of(4),
-        events,
-        RunEnd::Unreachable { reason }
-    ));
+    assert_snapshot!(summary_after(is_start_of(4), events, RunEnd::Unreachable { reason }));
 }
 
 #[test]
@@ -308,8 +262,7 @@ fn a_failure_ends_with_the_warning_about_root() {
     let Event::RunStarted { plan, .. } = &mut events[0].event else {
         panic!("the run starts with something else");
     };
-    plan.warnings
-        .push(format!("only root may stop services; {BECOME_HELP}"));
+    plan.warnings.push(format!("only root may stop services; {BECOME_HELP}"));
     let end = RunEnd::RolledBack {
         reason: StopReason::Failure("Permission denied".to_owned()),
         except: Vec::new(),

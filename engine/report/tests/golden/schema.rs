@@ -125,13 +125,9 @@ fn check_type(schema: &Map<String, Value>, value: &Value, at: &str) -> Option<St
         Some(other) => panic!("{at}: type {other}"),
     };
     let is_allowed = schema.get("const").is_none_or(|c| c == value)
-        && schema
-            .get("enum")
-            .is_none_or(|all| all.as_array().unwrap().contains(value));
+        && schema.get("enum").is_none_or(|all| all.as_array().unwrap().contains(value));
     let minimum = schema.get("minimum").and_then(Value::as_f64);
-    let is_too_low = minimum
-        .zip(value.as_f64())
-        .is_some_and(|(minimum, value)| value < minimum);
+    let is_too_low = minimum.zip(value.as_f64()).is_some_and(|(minimum, value)| value < minimum);
     (!has_type || !is_allowed || is_too_low)
         .then(|| format!("{at}: {value} doesn't match {schema:?}"))
 }
@@ -144,16 +140,10 @@ fn check_alternatives(
 ) -> Option<String> {
     let count_matching = |all: &Value| {
         let all = all.as_array().unwrap();
-        all.iter()
-            .filter(|s| find_error(root, s, value, at).is_none())
-            .count()
+        all.iter().filter(|s| find_error(root, s, value, at).is_none()).count()
     };
-    let matches = schema
-        .get("oneOf")
-        .is_none_or(|all| count_matching(all) == 1)
-        && schema
-            .get("anyOf")
-            .is_none_or(|all| count_matching(all) > 0)
+    let matches = schema.get("oneOf").is_none_or(|all| count_matching(all) == 1)
+        && schema.get("anyOf").is_none_or(|all| count_matching(all) > 0)
         && schema
             .get("allOf")
             .is_none_or(|all| count_matching(all) == all.as_array().unwrap().len());
@@ -176,9 +166,8 @@ fn check_children(
         }
         let known = schema.get("properties").and_then(Value::as_object);
         for (name, value) in object {
-            let schema = known
-                .and_then(|k| k.get(name))
-                .or_else(|| schema.get("additionalProperties"));
+            let schema =
+                known.and_then(|k| k.get(name)).or_else(|| schema.get("additionalProperties"));
             if let Some(found) =
                 schema.and_then(|s| find_error(root, s, value, &format!("{at}.{name}")))
             {
@@ -188,9 +177,7 @@ fn check_children(
     }
     let first = schema.get("prefixItems").and_then(Value::as_array);
     for (index, item) in value.as_array().into_iter().flatten().enumerate() {
-        let schema = first
-            .and_then(|f| f.get(index))
-            .or_else(|| schema.get("items"));
+        let schema = first.and_then(|f| f.get(index)).or_else(|| schema.get("items"));
         if let Some(found) =
             schema.and_then(|s| find_error(root, s, item, &format!("{at}[{index}]")))
         {

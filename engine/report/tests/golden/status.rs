@@ -14,11 +14,7 @@ use runbook_report::style::Style;
 use crate::support::{TERMINAL, host, plan};
 
 const NOW: i64 = 1_795_415_962;
-const IDS: [u64; 3] = [
-    0xb2bb_abf8_1eef_614c,
-    0x18c7_27d4_c9f2_742b,
-    0x3538_15ad_a22f_1138,
-];
+const IDS: [u64; 3] = [0xb2bb_abf8_1eef_614c, 0x18c7_27d4_c9f2_742b, 0x3538_15ad_a22f_1138];
 
 fn table(view: &View, style: Style) -> String {
     status::table(view, style) + &screen(view, &status::Advice::default(), style)
@@ -53,11 +49,7 @@ fn serving(n: usize) -> MemberStatus {
         db_size: 1_288_490_188,
         db_size_in_use: 805_306_368,
         revision: 98_112,
-        members: Some(
-            (0..3)
-                .map(|n| member(IDS[n], &format!("etcd{}", n + 1)))
-                .collect(),
-        ),
+        members: Some((0..3).map(|n| member(IDS[n], &format!("etcd{}", n + 1))).collect()),
         certificate_not_after: Some(NOW + 364 * 86_400 + 5),
         ..MemberStatus::default()
     }
@@ -85,10 +77,7 @@ fn view(change: impl Fn(usize, &mut MemberStatus)) -> View {
         .map(|n| {
             let mut status = serving(n);
             change(n, &mut status);
-            (
-                host(&format!("etcd{}", n + 1)),
-                MemberProbe::Serving(Box::new(status)),
-            )
+            (host(&format!("etcd{}", n + 1)), MemberProbe::Serving(Box::new(status)))
         })
         .collect();
     View {
@@ -101,9 +90,7 @@ fn view(change: impl Fn(usize, &mut MemberStatus)) -> View {
 
 fn set_silent(view: &mut View, name: &str, cause: SilentCause, detail: &str) {
     let detail = detail.to_owned();
-    view.cluster
-        .members
-        .insert(host(name), MemberProbe::Silent { cause, detail });
+    view.cluster.members.insert(host(name), MemberProbe::Silent { cause, detail });
 }
 
 fn render(view: &View) -> String {
@@ -190,10 +177,7 @@ fn two_clusters() {
 fn alarm_and_full_database() {
     assert_snapshot!(render(&view(|_, s| {
         s.db_size = 2_147_483_648;
-        s.alarms = vec![Alarm {
-            member_id: IDS[0],
-            kind: "NOSPACE".to_owned(),
-        }];
+        s.alarms = vec![Alarm { member_id: IDS[0], kind: "NOSPACE".to_owned() }];
         s.errors = vec!["NOSPACE".to_owned()];
     })));
 }
@@ -242,22 +226,14 @@ fn more_than_seven_members() {
     let mut view = view(|_, _| {});
     let all: Vec<_> = (1..=8).map(|n| member(n, &format!("etcd{n}"))).collect();
     for n in 1..=8 {
-        let status = MemberStatus {
-            member_id: n,
-            leader: 1,
-            members: Some(all.clone()),
-            ..serving(0)
-        };
+        let status =
+            MemberStatus { member_id: n, leader: 1, members: Some(all.clone()), ..serving(0) };
         let name = host(&format!("etcd{n}"));
         let probe = MemberProbe::Serving(Box::new(status));
         view.cluster.members.insert(name, probe);
     }
-    let diagnosed = Diagnosed {
-        view: &view,
-        findings: &[],
-        warnings: &[],
-        advice: &status::Advice::default(),
-    };
+    let diagnosed =
+        Diagnosed { view: &view, findings: &[], warnings: &[], advice: &status::Advice::default() };
     assert_eq!(
         Screen::for_cluster(diagnosed, TERMINAL, false).state(),
         "Writes work (8 of 8 members healthy, 3 may fail). More than seven members make\n  writes slower, but not safer.\n"
@@ -270,12 +246,8 @@ fn a_full_database_without_an_alarm() {
         status.db_size = 9 << 20;
         status.quota = Some(8 << 20);
     });
-    let diagnosed = Diagnosed {
-        view: &view,
-        findings: &[],
-        warnings: &[],
-        advice: &status::Advice::default(),
-    };
+    let diagnosed =
+        Diagnosed { view: &view, findings: &[], warnings: &[], advice: &status::Advice::default() };
     assert_eq!(
         Screen::for_cluster(diagnosed, TERMINAL, false).state(),
         "The next write will fail: etcd1 has reached its quota (9.0 MiB of 8.0 MiB).\n"
@@ -322,11 +294,7 @@ fn a_task_is_printed_once() {
         (NextSteps::task(task), None),
         (NextSteps::task(doubt.task()), Some(doubt)),
     ] {
-        let advice = status::Advice {
-            steps,
-            doubt,
-            ..status::Advice::default()
-        };
+        let advice = status::Advice { steps, doubt, ..status::Advice::default() };
         let screen = screen(&view, &advice, TERMINAL);
         assert_eq!(screen.matches("to do:").count(), 1, "{screen}");
     }

@@ -9,10 +9,7 @@ use runbook_report::style::Style;
 use serde::Deserialize;
 
 /// Every golden screen is rendered for it, so that `width.rs` can check them all.
-pub const TERMINAL: Style = Style {
-    color: false,
-    width: 80,
-};
+pub const TERMINAL: Style = Style { color: false, width: 80 };
 
 /// A line of `--format jsonl`.
 #[derive(Deserialize)]
@@ -25,9 +22,7 @@ pub struct TimedEvent {
 pub fn recorded_events(name: &str) -> Vec<TimedEvent> {
     let path = format!("{}/tests/fixtures/{name}.jsonl", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(path).unwrap();
-    text.lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect()
+    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 /// The plan of a recorded run.
@@ -47,10 +42,7 @@ pub fn host(name: &str) -> HostName {
 pub fn summary_after(until: impl Fn(&Event) -> bool, after: Vec<Event>, end: RunEnd) -> String {
     let mut tracker = Tracker::default();
     let mut now = 0;
-    for timed in recorded_events("restore")
-        .into_iter()
-        .take_while(|timed| !until(&timed.event))
-    {
+    for timed in recorded_events("restore").into_iter().take_while(|timed| !until(&timed.event)) {
         now = timed.at_ms;
         tracker.apply(now, &timed.event);
     }
@@ -68,20 +60,8 @@ pub fn is_start_of(step: usize) -> impl Fn(&Event) -> bool {
 /// The events of a step's work on a host.
 pub fn work(step: usize, name: &str, undo: bool, outcomes: Vec<Outcome>) -> [Event; 2] {
     [
-        Event::WorkIntended {
-            step,
-            host: host(name),
-            attempt: 1,
-            undo,
-        },
-        Event::WorkEnded {
-            step,
-            host: host(name),
-            attempt: 1,
-            undo,
-            outcomes,
-            took_ms: 120,
-        },
+        Event::WorkIntended { step, host: host(name), attempt: 1, undo },
+        Event::WorkEnded { step, host: host(name), attempt: 1, undo, outcomes, took_ms: 120 },
     ]
 }
 
@@ -90,11 +70,7 @@ pub fn done() -> Outcome {
 }
 
 pub fn failed(reason: &str, output: &str) -> Outcome {
-    Outcome::Failed {
-        status: Some(1),
-        reason: reason.to_owned(),
-        output: output.to_owned(),
-    }
+    Outcome::Failed { status: Some(1), reason: reason.to_owned(), output: output.to_owned() }
 }
 
 pub fn step_ended(step: usize, end: StepEnd) -> Event {
@@ -103,10 +79,7 @@ pub fn step_ended(step: usize, end: StepEnd) -> Event {
 
 /// A plan from one of `engine/plan`'s test cases.
 pub fn fixture_plan(name: &str) -> Plan {
-    let path = format!(
-        "{}/tests/fixtures/plans/{name}.json",
-        env!("CARGO_MANIFEST_DIR")
-    );
+    let path = format!("{}/tests/fixtures/plans/{name}.json", env!("CARGO_MANIFEST_DIR"));
     serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap()
 }
 
@@ -120,11 +93,7 @@ pub fn journal(name: &str, until: impl Fn(&Event) -> bool, after: Vec<Event>) ->
         }
         if timed.event.is_durable() {
             let seq = records.len() as u64;
-            records.push(Record {
-                seq,
-                at_ms: timed.at_ms,
-                event: timed.event,
-            });
+            records.push(Record { seq, at_ms: timed.at_ms, event: timed.event });
         }
     }
     for event in after {

@@ -6,13 +6,8 @@ use crate::support::TERMINAL;
 
 /// Parts of the names of golden files that aren't screens of that width: documents, JSON, logs with
 /// one event on each line, and the view for a wide terminal.
-const NOT_SCREENS: [&str; 5] = [
-    "__review__",
-    "_json",
-    "__details__shows_",
-    "_in_plain_lines",
-    "_lanes_200",
-];
+const NOT_SCREENS: [&str; 5] =
+    ["__review__", "_json", "__details__shows_", "_in_plain_lines", "_lanes_200"];
 
 /// A command is never wrapped, so that it can be copied, and neither is a word, such as a path.
 fn is_unbreakable(line: &str) -> bool {

@@ -46,9 +46,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
             for host in self.target.through {
                 statuses.extend(self.status(host).await?.ok().map(|status| (host, status)));
             }
-            let leaders = statuses
-                .iter()
-                .filter(|(_, s)| s.leader != 0 && s.leader == s.member_id);
+            let leaders = statuses.iter().filter(|(_, s)| s.leader != 0 && s.leader == s.member_id);
             let problem = match leaders.max_by_key(|(_, status)| status.raft_term) {
                 Some((host, _)) if wanted.contains(host) => return Ok(has_moved),
                 Some((from, leader)) => {
@@ -89,9 +87,8 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
                 continue;
             };
             let is_follower = votes.has_vote(&status) && status.leader == leader.member_id;
-            let is_ahead = best
-                .as_ref()
-                .is_none_or(|b| status.raft_applied_index > b.raft_applied_index);
+            let is_ahead =
+                best.as_ref().is_none_or(|b| status.raft_applied_index > b.raft_applied_index);
             if is_follower && is_ahead {
                 best = Some(status);
             }
@@ -121,14 +118,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
         // alarm, only another compaction makes any.
         let mut has_changed = self.compact(keep + 1).await?;
         has_changed |= self.compact(keep).await?;
-        if self
-            .find_voter()
-            .await?
-            .status
-            .db_size_in_use
-            .unsigned_abs()
-            > limit
-        {
+        if self.find_voter().await?.status.db_size_in_use.unsigned_abs() > limit {
             has_changed |= self.compact(0).await?;
         }
         Ok(has_changed)
@@ -189,11 +179,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
         let voter = self.find_voter().await?;
         // Members of that version, which etcd can't go below, may be part of the cluster already.
         // Before 3.6, a member reports no version of its data, and has nothing to convert.
-        let storage = voter
-            .status
-            .storage_version
-            .as_deref()
-            .unwrap_or(&voter.status.version);
+        let storage = voter.status.storage_version.as_deref().unwrap_or(&voter.status.version);
         let storage = Version::parse(storage).map(Version::series);
         if is_enabled(&voter.status) || (storage.is_some() && storage <= wanted.max(Some((3, 5)))) {
             return Ok(false);

@@ -65,15 +65,9 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
         let deadline = Instant::now() + PERSIST_LIMIT;
         while Instant::now() < deadline {
             if let Ok(voter) = self.find_voter().await {
-                let written = self
-                    .api
-                    .call(voter.host, ApiCall::EmptyWrite, WRITE_LIMIT)
-                    .await;
+                let written = self.api.call(voter.host, ApiCall::EmptyWrite, WRITE_LIMIT).await;
                 // Under a CORRUPT alarm, etcd refuses the write only after it's in the log.
-                if written
-                    .err()
-                    .is_none_or(|error| error.to_string().contains("corrupt"))
-                {
+                if written.err().is_none_or(|error| error.to_string().contains("corrupt")) {
                     return;
                 }
             }
@@ -106,9 +100,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
         loop {
             let voter = self.find_voter().await?;
             let listed = find_by_peer_url(&voter.members, peer_urls);
-            let member = listed.ok_or_else(|| ChangeError::NotListed {
-                name: self.name(host),
-            })?;
+            let member = listed.ok_or_else(|| ChangeError::NotListed { name: self.name(host) })?;
             if !member.is_learner {
                 self.check_vote(host, member.id, voter.host).await?;
                 return Ok(false);
@@ -217,9 +209,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
         };
         let voter = self.find_voter().await?;
         let member = voter.members.iter().find(is_target);
-        let member = member.ok_or_else(|| ChangeError::NotListed {
-            name: name.to_owned(),
-        })?;
+        let member = member.ok_or_else(|| ChangeError::NotListed { name: name.to_owned() })?;
         if member.is_learner {
             return Err(ChangeError::Learner {
                 name: name.to_owned(),
@@ -236,9 +226,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
 }
 
 fn find_by_peer_url<'a>(members: &'a [Member], peer_urls: &[String]) -> Option<&'a Member> {
-    members
-        .iter()
-        .find(|m| m.peer_urls.iter().any(|url| peer_urls.contains(url)))
+    members.iter().find(|m| m.peer_urls.iter().any(|url| peer_urls.contains(url)))
 }
 
 /// Why a learner can't be promoted yet; none if it has caught up.

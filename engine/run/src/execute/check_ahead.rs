@@ -219,11 +219,7 @@ impl Executor {
             let mut warn = |text| {
                 // A warning about a step is dropped when that step starts, and no step has this number.
                 let host = host.clone();
-                warnings.push(Event::Warning {
-                    step: 0,
-                    host,
-                    text,
-                });
+                warnings.push(Event::Warning { step: 0, host, text });
             };
             let answers = answer.unwrap_or_else(|error| {
                 warn(format!("not checked: the later steps on `{host}`: {error}"));

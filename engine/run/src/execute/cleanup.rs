@@ -119,11 +119,7 @@ impl Executor {
         let warning = step.work.first().map(|work| Event::Warning {
             step: step.number,
             host: work.host.clone(),
-            text: format!(
-                "step {} \"{}\" {what}",
-                self.plan.shown_number(step.number),
-                step.title
-            ),
+            text: format!("step {} \"{}\" {what}", self.plan.shown_number(step.number), step.title),
         });
         self.record(warning.into_iter().collect())
     }

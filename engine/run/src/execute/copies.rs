@@ -46,10 +46,7 @@ struct HostCopy {
 
 impl HostCopies {
     pub(super) fn new(world: Arc<dyn World>, plan: &Plan, text: &str) -> Self {
-        let progress = Progress {
-            text: text.to_owned(),
-            ..Progress::default()
-        };
+        let progress = Progress { text: text.to_owned(), ..Progress::default() };
         Self {
             shared: Arc::new(Shared {
                 world,
@@ -84,10 +81,7 @@ impl HostCopies {
     pub(super) fn update_for(&self, host: &HostName) -> JournalUpdate {
         match self.is_keeper(host) {
             true => self.shared.update_for(host),
-            false => JournalUpdate {
-                turn: self.turn(),
-                ..JournalUpdate::default()
-            },
+            false => JournalUpdate { turn: self.turn(), ..JournalUpdate::default() },
         }
     }
 
@@ -115,8 +109,7 @@ impl HostCopies {
         hosts.retain(|host| !except.contains(&host));
         for host in hosts {
             let shared = self.shared.clone();
-            self.background
-                .spawn(async move { shared.send_unless_busy(&host).await });
+            self.background.spawn(async move { shared.send_unless_busy(&host).await });
         }
     }
 
@@ -177,10 +170,7 @@ impl Shared {
     }
 
     async fn send(&self, host: &HostName, summary: String) -> Result<(), HostError> {
-        let update = JournalUpdate {
-            summary,
-            ..self.update_for(host)
-        };
+        let update = JournalUpdate { summary, ..self.update_for(host) };
         let (cluster, run) = (&self.cluster, &self.run);
         let answer = self.world.keep_journal(host, cluster, run, &update).await;
         match &answer {

@@ -205,12 +205,7 @@ async fn forward_progress(
     let mut records = Vec::new();
     while let Some(progress) = receiver.recv().await {
         let host = host.clone();
-        let output = |line, transfer| Event::Output {
-            step,
-            host: host.clone(),
-            line,
-            transfer,
-        };
+        let output = |line, transfer| Event::Output { step, host: host.clone(), line, transfer };
         let event = match progress {
             Progress::Started(action) => Event::ActionStarted { step, host, action },
             Progress::Line(line) => output(line.chars().take(200).collect(), None),
@@ -223,12 +218,7 @@ async fn forward_progress(
                 continue;
             }
             Progress::KeysWritten(action, revisions) => {
-                records.push(Event::KeysWritten {
-                    step,
-                    host,
-                    action,
-                    revisions,
-                });
+                records.push(Event::KeysWritten { step, host, action, revisions });
                 continue;
             }
         };
@@ -241,22 +231,16 @@ async fn forward_progress(
 /// interrupted. Those that etcd has confirmed aren't, and mustn't be blamed for a later one's failure.
 fn keep_known_changes(actions: &[Action], seen: &[Outcome], of_host: &mut [Outcome]) {
     for ((action, seen), of_host) in actions.iter().zip(seen).zip(of_host) {
-        if matches!(
-            action,
-            Action::ChangeCluster { .. } | Action::RestoreKeys { .. }
-        ) && matches!(
-            (seen, &*of_host),
-            (Outcome::Done { .. }, Outcome::Failed { .. })
-        ) {
+        if matches!(action, Action::ChangeCluster { .. } | Action::RestoreKeys { .. })
+            && matches!((seen, &*of_host), (Outcome::Done { .. }, Outcome::Failed { .. }))
+        {
             of_host.clone_from(seen);
         }
     }
 }
 
 fn is_unknown(outcomes: &[Outcome]) -> bool {
-    outcomes
-        .iter()
-        .any(|o| matches!(o, Outcome::Unknown { .. }))
+    outcomes.iter().any(|o| matches!(o, Outcome::Unknown { .. }))
 }
 
 /// The outcomes of an order about which nothing is known.
@@ -272,9 +256,7 @@ pub(super) fn fill_outcomes(order: &Order, mut outcomes: Vec<Outcome>) -> Vec<Ou
     let rest = if stopped {
         Outcome::NotStarted
     } else {
-        Outcome::Unknown {
-            reason: "no outcome was reported".to_owned(),
-        }
+        Outcome::Unknown { reason: "no outcome was reported".to_owned() }
     };
     if outcomes.len() < order.actions.len() {
         outcomes.resize(order.actions.len(), rest);
@@ -292,22 +274,15 @@ mod tests {
     #[test]
     fn a_lost_answer_is_not_blamed_on_the_changes_before_it() {
         let change = Action::ChangeCluster {
-            change: ClusterChange::Auth {
-                auth: AuthChange::Enable,
-            },
+            change: ClusterChange::Auth { auth: AuthChange::Enable },
             cluster_id: None,
             through: Vec::new(),
         };
         let actions = [change.clone(), Action::DaemonReload, change];
         let done = Outcome::Done { changed: false };
-        let lost = Outcome::Unknown {
-            reason: String::new(),
-        };
-        let interrupted = Outcome::Failed {
-            status: None,
-            reason: String::new(),
-            output: String::new(),
-        };
+        let lost = Outcome::Unknown { reason: String::new() };
+        let interrupted =
+            Outcome::Failed { status: None, reason: String::new(), output: String::new() };
 
         let mut of_host = vec![interrupted.clone(); 3];
         keep_known_changes(&actions, &[done.clone(), done.clone(), lost], &mut of_host);

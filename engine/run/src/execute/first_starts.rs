@@ -57,13 +57,8 @@ impl Executor {
     }
 
     fn has_work_left(&self, host: &HostName, is_wanted: impl Fn(&Action) -> bool) -> bool {
-        let steps = self
-            .plan
-            .steps()
-            .filter(|step| !self.state.steps.contains_key(&step.number));
-        let work = steps
-            .flat_map(|step| &step.work)
-            .filter(|work| work.host == *host);
+        let steps = self.plan.steps().filter(|step| !self.state.steps.contains_key(&step.number));
+        let work = steps.flat_map(|step| &step.work).filter(|work| work.host == *host);
         work.flat_map(|work| &work.actions)
             .any(|planned| planned.may_change() && is_wanted(&planned.action))
     }
@@ -73,9 +68,7 @@ impl Executor {
 /// test prolongs the outage.
 fn is_first_start(plan: &Plan, host: &HostName) -> bool {
     let work = plan.steps().flat_map(|step| &step.work);
-    let mut actions = work
-        .filter(|work| work.host == *host)
-        .flat_map(|work| &work.actions);
+    let mut actions = work.filter(|work| work.host == *host).flat_map(|work| &work.actions);
     let had_data = actions.any(|planned| {
         planned.may_change() && matches!(planned.action, Action::ArchiveDataDir { .. })
     });

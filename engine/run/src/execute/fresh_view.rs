@@ -79,10 +79,7 @@ impl Executor {
             return self.record_quorum(quorum);
         }
         let members = specs.keys().cloned().collect();
-        let guard = Guard::QuorumLost {
-            members,
-            ignores_unlisted: false,
-        };
+        let guard = Guard::QuorumLost { members, ignores_unlisted: false };
         let mut needs = needs(&guard, &specs);
         // Only the hosts of members that don't answer are asked.
         needs.hosts.clear();
@@ -107,11 +104,8 @@ impl Executor {
                     }
                 };
                 let all_run = view.cluster.serving().count() == specs.len();
-                let limit = if is_expected_back && all_run {
-                    RECONNECT_TIMEOUT
-                } else {
-                    ELECTION_TIMEOUT
-                };
+                let limit =
+                    if is_expected_back && all_run { RECONNECT_TIMEOUT } else { ELECTION_TIMEOUT };
                 if !is_electing(&view) || since.elapsed() >= limit {
                     return self.proven_quorum(&view).await.0;
                 }

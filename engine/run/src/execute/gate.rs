@@ -100,9 +100,7 @@ impl Executor {
         let work = step.work.iter().filter(|work| hosts.contains(&work.host));
         let effects = work.flat_map(|work| {
             let member = self.plan.members.get(&work.host);
-            work.actions
-                .iter()
-                .filter_map(move |planned| planned.action.data_effect(member))
+            work.actions.iter().filter_map(move |planned| planned.action.data_effect(member))
         });
         let effects: Vec<_> = effects.collect();
         if let Some(failure) = Box::pin(self.check_before_step(step, &effects)).await? {
@@ -185,13 +183,9 @@ impl Executor {
             let mut losses = self.plan.losses.iter();
             !losses.any(|loss| loss.host == *host && loss.until.is_none())
         };
-        stake
-            .hosts
-            .retain(|host| is_bounded(host) && !self.has_moved_in(&steps, host));
+        stake.hosts.retain(|host| is_bounded(host) && !self.has_moved_in(&steps, host));
         let is_over_live = stake.is_chosen() && self.reasons().any(|guard| self.is_waived(guard));
-        stake
-            .hosts
-            .retain(|host| !is_over_live || self.is_read_in_run(host));
+        stake.hosts.retain(|host| !is_over_live || self.is_read_in_run(host));
         (!stake.hosts.is_empty()).then_some(stake)
     }
 
@@ -209,15 +203,10 @@ impl Executor {
         let mut all = self.plan.all_steps().filter(|s| steps.contains(&s.number));
         all.any(|step| {
             let work = step.work.iter().filter(|work| work.host == *host);
-            let mut effects = work
-                .flat_map(|work| &work.actions)
-                .map(|a| a.action.data_effect(None));
+            let mut effects =
+                work.flat_map(|work| &work.actions).map(|a| a.action.data_effect(None));
             let index = effects.position(|effect| effect == Some(DataEffect::Moves));
-            let progress = self
-                .state
-                .steps
-                .get(&step.number)
-                .map(|state| state.host(host));
+            let progress = self.state.steps.get(&step.number).map(|state| state.host(host));
             index.zip(progress).is_some_and(|(index, progress)| {
                 progress.is_done()
                     || progress.skipped.is_some()
@@ -229,10 +218,7 @@ impl Executor {
 
     /// The guards that say why the data may go at all.
     fn reasons(&self) -> impl Iterator<Item = &PlannedGuard> {
-        self.plan
-            .requires
-            .iter()
-            .filter(|guard| guard.is_reason_for_loss())
+        self.plan.requires.iter().filter(|guard| guard.is_reason_for_loss())
     }
 
     pub(super) fn is_waived(&self, guard: &PlannedGuard) -> bool {
@@ -248,10 +234,8 @@ impl Executor {
         effects: &[DataEffect],
     ) -> Result<Option<RunFailure>, RunError> {
         // The last check comes next, and can use this look if it has these answers, too.
-        let also = Needs {
-            further_answers: self.gate.last_check.is_due(effects),
-            ..Needs::default()
-        };
+        let also =
+            Needs { further_answers: self.gate.last_check.is_due(effects), ..Needs::default() };
         let Some(mut view) = self.view_of(stake, None, also).await? else {
             return Ok(Some(RunFailure::Interrupted));
         };
@@ -260,10 +244,7 @@ impl Executor {
         }
         // The snapshot is only read if a member has changed since the plan.
         if stake.snapshot().is_some() && !self.unaccepted(stake, &view).hosts.is_empty() {
-            match self
-                .view_of(stake, stake.snapshot(), Needs::default())
-                .await?
-            {
+            match self.view_of(stake, stake.snapshot(), Needs::default()).await? {
                 Some(again) => view = again,
                 None => return Ok(Some(RunFailure::Interrupted)),
             }
@@ -274,9 +255,7 @@ impl Executor {
         }
         let mut gaps = self.unaccepted(stake, &view).gaps(&view);
         gaps.retain(|gap| {
-            !gap.host
-                .as_ref()
-                .is_some_and(|host| self.is_accepted(host, stake, &view))
+            !gap.host.as_ref().is_some_and(|host| self.is_accepted(host, stake, &view))
         });
         self.gate.forward = Look::on(&view, stake);
         let mut hosts = gaps.iter().filter_map(|gap| gap.host.as_ref());
@@ -304,9 +283,7 @@ impl Executor {
             needs.compared_bytes = DiskReading::QUICK_BYTES;
         }
         let saved = snapshot.filter(|path| !self.has_yet_to_save(path));
-        needs
-            .snapshots
-            .extend(saved.map(|path| (path.into(), None)));
+        needs.snapshots.extend(saved.map(|path| (path.into(), None)));
         needs.merge(also);
         let view = self.fresh_view(&[], needs).await?;
         for (host, probe) in view.iter().flat_map(|view| &view.cluster.members) {
@@ -326,9 +303,7 @@ impl Executor {
             PlanItem::Step(step) if step.skipped.is_none() => Some(step),
             _ => None,
         });
-        let mut actions = steps
-            .flat_map(|step| &step.work)
-            .flat_map(|work| &work.actions);
+        let mut actions = steps.flat_map(|step| &step.work).flat_map(|work| &work.actions);
         actions.any(|planned| saves(&planned.action))
     }
 
@@ -338,25 +313,22 @@ impl Executor {
         if is_later || stake.kept == Kept::Elected {
             return None;
         }
-        self.reasons()
-            .filter(|guard| !self.is_waived(guard))
-            .find_map(|guard| {
-                let verdict = evaluate_planned(guard, &[], view);
-                let why = refusal_reason(guard, &verdict);
-                match verdict {
-                    Verdict::Holds { .. } => None,
-                    Verdict::Violated { .. } => Some(RunFailure::WouldLoseData(why)),
-                    Verdict::Unknown { .. } => Some(RunFailure::Refused(why)),
-                }
-            })
+        self.reasons().filter(|guard| !self.is_waived(guard)).find_map(|guard| {
+            let verdict = evaluate_planned(guard, &[], view);
+            let why = refusal_reason(guard, &verdict);
+            match verdict {
+                Verdict::Holds { .. } => None,
+                Verdict::Violated { .. } => Some(RunFailure::WouldLoseData(why)),
+                Verdict::Unknown { .. } => Some(RunFailure::Refused(why)),
+            }
+        })
     }
 
     /// The stake without the hosts whose loss is as the plan showed it.
     fn unaccepted(&self, stake: &Stake, view: &View) -> Stake {
         let mut rest = stake.clone();
         if matches!(stake.kept, Kept::Snapshot { .. } | Kept::Survivor { .. }) {
-            rest.hosts
-                .retain(|host| !self.is_accepted(host, stake, view));
+            rest.hosts.retain(|host| !self.is_accepted(host, stake, view));
         }
         rest
     }
@@ -408,13 +380,7 @@ impl Executor {
         );
         let refusal = overridden.is_none().then_some(why);
         let (host, text) = (None, "data-kept".to_owned());
-        self.record(vec![Event::GuardChecked {
-            step,
-            host,
-            text,
-            verdict,
-            overridden,
-        }])?;
+        self.record(vec![Event::GuardChecked { step, host, text, verdict, overridden }])?;
         Ok(refusal)
     }
 
@@ -438,15 +404,11 @@ impl Executor {
     }
 
     pub(super) fn stops_member(&self, step: &PlanStep, host: &HostName) -> bool {
-        let stop = self
-            .plan
-            .members
-            .get(host)
-            .map(|spec| (spec.unit.as_str(), ServiceState::Stopped));
+        let stop =
+            self.plan.members.get(host).map(|spec| (spec.unit.as_str(), ServiceState::Stopped));
         let work = step.work.iter().filter(|work| work.host == *host);
-        let mut states = work
-            .flat_map(|work| &work.actions)
-            .filter_map(|a| a.action.service_state());
+        let mut states =
+            work.flat_map(|work| &work.actions).filter_map(|a| a.action.service_state());
         stop.is_some() && states.next() == stop && states.next().is_none()
     }
 }

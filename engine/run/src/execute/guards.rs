@@ -19,10 +19,7 @@ pub(crate) fn evaluate_planned(guard: &PlannedGuard, batch: &[HostName], view: &
     if batch.is_empty() {
         return guard.evaluate(view);
     }
-    let for_batch = PlannedGuard {
-        guard: guard.guard.for_batch(batch),
-        ..guard.clone()
-    };
+    let for_batch = PlannedGuard { guard: guard.guard.for_batch(batch), ..guard.clone() };
     for_batch.evaluate(view)
 }
 
@@ -33,9 +30,7 @@ pub(super) fn exclude_own_changes(
     started: &[HostName],
     unfinished: &[HostName],
 ) -> PlannedGuard {
-    guard
-        .guard
-        .exclude_own_changes(guard.negated, started, unfinished);
+    guard.guard.exclude_own_changes(guard.negated, started, unfinished);
     guard
 }
 
@@ -96,9 +91,7 @@ impl Executor {
     }
 
     fn time_limit_ms(&self, guard: &PlannedGuard) -> u128 {
-        guard
-            .within_ms
-            .map_or(0, |ms| ms.saturating_add(self.plan.load_ms).into())
+        guard.within_ms.map_or(0, |ms| ms.saturating_add(self.plan.load_ms).into())
     }
 
     /// Returns the last verdict without recording it, or None if the operator wants to stop.
@@ -219,27 +212,15 @@ mod tests {
         let members = all.clone();
         let empty = Guard::DataDirEmpty { members };
         let members = vec![fresh];
-        assert_eq!(
-            remaining(empty.clone(), false),
-            Guard::DataDirEmpty { members }
-        );
+        assert_eq!(remaining(empty.clone(), false), Guard::DataDirEmpty { members });
         assert_eq!(remaining(empty.clone(), true), empty);
 
         // The step's own new member may still be a learner; where the step is done, it must be a
         // voter by now.
-        let settled = |joining| Guard::MembershipSettled {
-            members: all.clone(),
-            joining,
-        };
-        assert_eq!(
-            remaining(settled(vec![]), false),
-            settled(vec![unfinished.clone()])
-        );
+        let settled = |joining| Guard::MembershipSettled { members: all.clone(), joining };
+        assert_eq!(remaining(settled(vec![]), false), settled(vec![unfinished.clone()]));
 
-        let leaving = Guard::RemovalSafe {
-            members: all.clone(),
-            leaving: started.to_vec(),
-        };
+        let leaving = Guard::RemovalSafe { members: all.clone(), leaving: started.to_vec() };
         assert_eq!(remaining(leaving.clone(), false), leaving);
     }
 }

@@ -7,9 +7,7 @@ use crate::failure::RunFailure;
 use crate::world::{Observe, SearchPlace};
 
 pub(super) async fn check(world: &dyn Observe, plan: &Plan) -> Option<RunFailure> {
-    let mut uploads = plan
-        .actions()
-        .filter_map(|planned| planned.action.lease_removal());
+    let mut uploads = plan.actions().filter_map(|planned| planned.action.lease_removal());
     let (source, removal) = uploads.find(|(_, removal)| !removal.evidence.alive.is_empty())?;
     let spec = plan.members.get(removal.evidence.serving.as_ref()?)?;
     let saved = world.leases(&SearchPlace::File(source.to_owned())).await;
@@ -19,12 +17,9 @@ pub(super) async fn check(world: &dyn Observe, plan: &Plan) -> Option<RunFailure
             let key = removal.evidence.outdated_key(&saved, &now)?;
             format!("`{key}` has left its lease since the plan, and the restore would give it back")
         }
-        None => format!(
-            "the snapshot's leases can't be compared with those of `{}` again",
-            spec.host
-        ),
+        None => {
+            format!("the snapshot's leases can't be compared with those of `{}` again", spec.host)
+        }
     };
-    Some(RunFailure::WouldLoseData(format!(
-        "{why}; start a new restore"
-    )))
+    Some(RunFailure::WouldLoseData(format!("{why}; start a new restore")))
 }

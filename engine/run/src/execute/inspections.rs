@@ -64,10 +64,7 @@ impl Executor {
     }
 
     fn is_new(&self, defect: &Defect<'_>) -> bool {
-        self.state
-            .baseline
-            .as_ref()
-            .is_some_and(|before| before.is_new(defect))
+        self.state.baseline.as_ref().is_some_and(|before| before.is_new(defect))
     }
 
     /// The verdict of an `ensure` condition.
@@ -85,15 +82,11 @@ impl Executor {
     /// Whether the step restarts the host's member before it changes anything else there.
     pub(super) fn restarts_as_it_is(&self, step: &PlanStep, host: &HostName) -> bool {
         let work = step.work.iter().filter(|work| work.host == *host);
-        let first = work
-            .flat_map(|work| &work.actions)
-            .find(|planned| planned.changes_host());
-        first
-            .zip(self.plan.members.get(host))
-            .is_some_and(|(planned, spec)| {
-                planned.action.is_reboot()
-                    || planned.action.service_state() == Some((&spec.unit, ServiceState::Restarted))
-            })
+        let first = work.flat_map(|work| &work.actions).find(|planned| planned.changes_host());
+        first.zip(self.plan.members.get(host)).is_some_and(|(planned, spec)| {
+            planned.action.is_reboot()
+                || planned.action.service_state() == Some((&spec.unit, ServiceState::Restarted))
+        })
     }
 
     /// Refuses to restart a member that wouldn't come back.
@@ -138,10 +131,8 @@ impl Executor {
         let is_only_restarted = |work: &HostWork| {
             plan.planned_member_change(work).is_some() && step.pending_check().is_none()
         };
-        let hosts: Vec<_> = work
-            .filter(|work| !is_only_restarted(work))
-            .map(|work| work.host.clone())
-            .collect();
+        let hosts: Vec<_> =
+            work.filter(|work| !is_only_restarted(work)).map(|work| work.host.clone()).collect();
         if hosts.is_empty() || plan.is_in_outage(step) || self.inspected_hosts().is_empty() {
             return Ok(None);
         }
@@ -151,10 +142,7 @@ impl Executor {
                 || is_finished(defect.host)
                 || defect.subject.peer().is_some_and(is_finished)
         };
-        let needs = Needs {
-            inspected: self.inspected_hosts(),
-            ..self.member_needs(&hosts)
-        };
+        let needs = Needs { inspected: self.inspected_hosts(), ..self.member_needs(&hosts) };
         Ok(self.inspect(needs, counts).await?.err())
     }
 
@@ -163,11 +151,7 @@ impl Executor {
             let state = self.state.steps.get(&step.number);
             state.is_some_and(|state| state.host(host).is_done())
         };
-        let work = self
-            .plan
-            .steps()
-            .filter(is_done)
-            .flat_map(|step| &step.work);
+        let work = self.plan.steps().filter(is_done).flat_map(|step| &step.work);
         work.filter(|work| work.host == *host)
             .flat_map(|work| &work.actions)
             .filter(|planned| planned.changes_host())
@@ -189,15 +173,9 @@ impl Executor {
         };
         let is_of_serving = |defect: &Defect<'_>| {
             serving.contains(defect.host)
-                && defect
-                    .subject
-                    .peer()
-                    .is_none_or(|peer| serving.contains(peer))
+                && defect.subject.peer().is_none_or(|peer| serving.contains(peer))
         };
-        let view = match self
-            .inspect(needs, |defect| is_promised && is_of_serving(defect))
-            .await?
-        {
+        let view = match self.inspect(needs, |defect| is_promised && is_of_serving(defect)).await? {
             Ok(view) => view,
             Err(failure) => return Ok(Some(failure)),
         };
@@ -209,19 +187,9 @@ impl Executor {
             inspection.add_pod_start(host);
         }
         let unchecked = inspection.unchecked().into_iter();
-        let texts = found
-            .into_iter()
-            .chain(unchecked.map(|what| format!("not checked: {what}")));
+        let texts = found.into_iter().chain(unchecked.map(|what| format!("not checked: {what}")));
         let step = self.plan.steps().last().map_or(0, |step| step.number);
-        self.record(
-            texts
-                .map(|text| Event::Warning {
-                    step,
-                    host: host.clone(),
-                    text,
-                })
-                .collect(),
-        )?;
+        self.record(texts.map(|text| Event::Warning { step, host: host.clone(), text }).collect())?;
         Ok(None)
     }
 

@@ -36,11 +36,7 @@ impl Executor {
             // Members outside the run may come back until the data moves, if they are enough to matter.
             let may_split = (1..quorum(plan.quorum_before.voters)).contains(&ahead.stopped.len())
                 || self.old_voters_guard(&ahead).is_some();
-            self.gate.last_check = if may_split {
-                Look::Current
-            } else {
-                Look::Final
-            };
+            self.gate.last_check = if may_split { Look::Current } else { Look::Final };
         }
         self.gate.last_check = self.gate.last_check.after(effects);
         Ok(None)
@@ -52,12 +48,7 @@ impl Executor {
         step: &PlanStep,
     ) -> Result<Option<RunFailure>, RunError> {
         let removals = removals_in(step).collect();
-        self.last_check(&ChangesAhead {
-            stopped: Vec::new(),
-            removals,
-            is_after_stop: true,
-        })
-        .await
+        self.last_check(&ChangesAhead { stopped: Vec::new(), removals, is_after_stop: true }).await
     }
 
     async fn last_check(
@@ -126,10 +117,7 @@ impl Executor {
 
         // If no member responds, only their disks and settings say who else could be asked.
         for spec in &ahead.stopped {
-            let request = ProbeRequest {
-                data_dirs: spec.data_dirs(),
-                ..running_probe(spec)
-            };
+            let request = ProbeRequest { data_dirs: spec.data_dirs(), ..running_probe(spec) };
             needs.hosts.insert(spec.host.clone(), request);
             needs.disks = DiskReading::Headers;
         }

@@ -110,9 +110,7 @@ impl Executor {
         }
         let why = Box::pin(history.overtaken(&self.world, &self.plan.run)).await?;
         let reason = format!("the run is overtaken: {why}");
-        Some(RunEnd::Refused {
-            reason: StopReason::Failure(reason),
-        })
+        Some(RunEnd::Refused { reason: StopReason::Failure(reason) })
     }
 
     async fn survey(&self, hosts: impl IntoIterator<Item = HostName>) -> Survey {
@@ -179,11 +177,8 @@ impl Executor {
         &mut self,
         hosts: &[HostName],
     ) -> Result<BTreeMap<HostName, LockFailure>, RunError> {
-        let missing: BTreeSet<_> = hosts
-            .iter()
-            .filter(|h| !self.claimed.contains(h) && !h.is_here())
-            .cloned()
-            .collect();
+        let missing: BTreeSet<_> =
+            hosts.iter().filter(|h| !self.claimed.contains(h) && !h.is_here()).cloned().collect();
         if missing.is_empty() || self.plan.is_backup() {
             return Ok(BTreeMap::new());
         }
@@ -315,10 +310,7 @@ impl LockRequest {
     async fn send(&self, world: &dyn World, host: &HostName) -> LockAnswer {
         let names = lock_names(&self.plan, host);
         let turn = self.journal.turn;
-        let only_turn = JournalUpdate {
-            turn,
-            ..JournalUpdate::default()
-        };
+        let only_turn = JournalUpdate { turn, ..JournalUpdate::default() };
         for (at, name) in names.iter().enumerate() {
             let journal = match *name == self.plan.cluster {
                 true => &self.journal,
@@ -380,9 +372,7 @@ fn partition_answers(answers: &BTreeMap<HostName, LockAnswer>) -> (Vec<HostName>
             }
             Err(error @ HostError::NewerRecords { .. }) => {
                 let reason = format!("{error}; upgrade runbook on the control node");
-                refusal.get_or_insert(RunEnd::Refused {
-                    reason: StopReason::Failure(reason),
-                });
+                refusal.get_or_insert(RunEnd::Refused { reason: StopReason::Failure(reason) });
             }
             // A Lease can be taken while its pod is down, so any other error concerns all pods.
             Err(error @ HostError::Kubectl { fault, .. }) if *fault != KubectlFault::NotFound => {
@@ -394,9 +384,9 @@ fn partition_answers(answers: &BTreeMap<HostName, LockAnswer>) -> (Vec<HostName>
                 refusal.get_or_insert(match fault {
                     KubectlFault::Forbidden
                     | KubectlFault::MaintenancePod
-                    | KubectlFault::ToolsImage => RunEnd::Refused {
-                        reason: StopReason::Failure(reason),
-                    },
+                    | KubectlFault::ToolsImage => {
+                        RunEnd::Refused { reason: StopReason::Failure(reason) }
+                    }
                     _ => RunEnd::Unreachable { reason },
                 });
             }

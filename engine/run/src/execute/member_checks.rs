@@ -58,31 +58,22 @@ impl Executor {
             let is_restarted = |host: &HostName| {
                 let mut work = step.work.iter().filter(|work| work.host == *host);
                 work.any(|work| {
-                    plan.planned_member_change(work)
-                        .is_some_and(|c| c.stops_at.is_some())
+                    plan.planned_member_change(work).is_some_and(|c| c.stops_at.is_some())
                 })
             };
             hosts.retain(|host| is_last_batch && is_restarted(host));
         }
         // A member that wasn't restarted has nothing to load.
         let may_restart = step.pending_check().is_some()
-            || step
-                .work
-                .iter()
-                .any(|work| plan.planned_member_change(work).is_some());
-        let limit_ms = if may_restart {
-            step.timeout_ms
-        } else {
-            step.timeout_ms.min(END_LIMIT_MS)
-        };
+            || step.work.iter().any(|work| plan.planned_member_change(work).is_some());
+        let limit_ms =
+            if may_restart { step.timeout_ms } else { step.timeout_ms.min(END_LIMIT_MS) };
         let failure = match self.check_members(&hosts, limit_ms).await? {
             None => self.inspect_disturbed(step, &hosts).await?,
             failure => failure,
         };
         let passed = hosts.into_iter().filter(|_| failure.is_none());
-        self.checks
-            .passed
-            .extend(passed.map(|host| (host, step.number)));
+        self.checks.passed.extend(passed.map(|host| (host, step.number)));
         Ok(failure)
     }
 
@@ -108,11 +99,7 @@ impl Executor {
             };
             let (seen, stuck) = self.proven_quorum(&view).await;
             // If this machine has never had an answer, silence may be its own lack of access.
-            let unasked = if plan.quorum_before.healthy == 0 {
-                seen.unknown
-            } else {
-                0
-            };
+            let unasked = if plan.quorum_before.healthy == 0 { seen.unknown } else { 0 };
             // Members on hosts that were turned off are only unknown, but the others have no leader.
             let has_cost_quorum = must_keep_quorum && (seen.is_lost() || seen.healthy == 0);
             if seen.healthy + unasked >= promised && !has_cost_quorum {
@@ -122,10 +109,8 @@ impl Executor {
             if since.elapsed() >= limit {
                 let why = all.iter().find_map(|host| unhealthy(&view, host)).or(stuck);
                 let why = why.map_or(String::new(), |why| format!(": {why}"));
-                let left = format!(
-                    "the run leaves {} of {} members healthy",
-                    seen.healthy, seen.voters
-                );
+                let left =
+                    format!("the run leaves {} of {} members healthy", seen.healthy, seen.voters);
                 return Ok(Some(RunFailure::NotEnsured(if has_cost_quorum {
                     format!("{left}, so quorum is lost outside an `outage`{why}")
                 } else {
@@ -173,9 +158,7 @@ impl Executor {
             return (quorum, None);
         }
         let led = self.plan.members.keys().filter(|host| view.is_led(host));
-        let errors = self
-            .write_errors(&led.cloned().collect::<Vec<_>>(), view)
-            .await;
+        let errors = self.write_errors(&led.cloned().collect::<Vec<_>>(), view).await;
         let mut stuck = None;
         for error in errors.into_values() {
             if let WriteError::Unanswered(why) = error {
@@ -225,16 +208,8 @@ impl Executor {
         view: &View,
     ) -> BTreeMap<HostName, WriteError> {
         let (mut errors, mut writes) = (BTreeMap::new(), JoinSet::new());
-        for (host, spec) in self
-            .plan
-            .members
-            .iter()
-            .filter(|(host, _)| hosts.contains(host))
-        {
-            let status = view
-                .cluster
-                .status(host)
-                .filter(|status| status.leader != 0);
+        for (host, spec) in self.plan.members.iter().filter(|(host, _)| hosts.contains(host)) {
+            let status = view.cluster.status(host).filter(|status| status.leader != 0);
             let Some(status) = status else {
                 errors.extend(
                     unhealthy(view, host).map(|why| (host.clone(), WriteError::Unanswered(why))),
@@ -268,16 +243,11 @@ impl Executor {
         let before = self.checks.alarms_before.as_ref()?;
         let mut kinds = status.alarms.iter().map(|alarm| &alarm.kind);
         let kind = kinds.find(|kind| !before.contains(*kind))?;
-        Some(format!(
-            "`{host}` reports the alarm {kind}, which wasn't active before the run"
-        ))
+        Some(format!("`{host}` reports the alarm {kind}, which wasn't active before the run"))
     }
 
     pub(super) fn member_needs(&self, hosts: &[HostName]) -> Needs {
-        let mut needs = Needs {
-            members: self.plan.members.clone(),
-            ..Needs::default()
-        };
+        let mut needs = Needs { members: self.plan.members.clone(), ..Needs::default() };
         needs.members.retain(|host, _| hosts.contains(host));
         needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
         needs

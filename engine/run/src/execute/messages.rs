@@ -41,19 +41,14 @@ impl Messages {
             }
         }
         Self {
-            specs: if lines.is_empty() {
-                BTreeMap::new()
-            } else {
-                specs.clone()
-            },
+            specs: if lines.is_empty() { BTreeMap::new() } else { specs.clone() },
             lines,
             reports: Vec::new(),
         }
     }
 
     pub(super) async fn read_before_work(&mut self, world: &Arc<dyn World>) {
-        self.read(world, |_, message| !message.is_after_work, 1)
-            .await;
+        self.read(world, |_, message| !message.is_after_work, 1).await;
     }
 
     /// Returns what the lines print that the host has reached.

@@ -135,11 +135,7 @@ pub enum RunError {
     Unchanged { run: String },
     /// The run has passed a point of no return.
     #[error("run `{run}` can't be rolled back past this point: {reason}")]
-    Irreversible {
-        run: String,
-        reason: String,
-        has_succeeded: bool,
-    },
+    Irreversible { run: String, reason: String, has_succeeded: bool },
     /// The journal has no plan.
     #[error("the journal has no plan: the run never started")]
     Empty,
@@ -180,10 +176,7 @@ pub async fn resume(
     let state = RunState::fold(records);
     let plan = *state.plan.clone().ok_or(RunError::Empty)?;
     check_resume(&plan, &state)?;
-    Executor::new(world, ledger, plan, state, options)
-        .after(records)
-        .run(None)
-        .await
+    Executor::new(world, ledger, plan, state, options).after(records).run(None).await
 }
 
 /// Undoes a run: first asks the hosts about unfinished work, then undoes all changes, last step
@@ -322,10 +315,8 @@ impl Executor {
         self.ledger.append(&events, at_ms)?;
         self.copies.follow(self.ledger.text());
         for event in events {
-            self.has_urgent_records |= matches!(
-                event,
-                Event::IrreversiblePassed | Event::RollbackStarted { .. }
-            );
+            self.has_urgent_records |=
+                matches!(event, Event::IrreversiblePassed | Event::RollbackStarted { .. });
             self.state.apply(&event);
             // The run continues even if no one listens.
             let _ = self.options.events.send((at_ms, event));
@@ -399,9 +390,7 @@ impl Executor {
         // StatefulSets in different namespaces share a name. Their Leases tell them apart.
         let members = &self.plan.members;
         if !members.is_empty()
-            && members
-                .values()
-                .all(|member| member.platform().uses_kubernetes_api())
+            && members.values().all(|member| member.platform().uses_kubernetes_api())
         {
             return Ok(Vec::new());
         }
@@ -511,10 +500,7 @@ impl Executor {
     async fn check_requirements(&mut self) -> Result<Flow, RunError> {
         let plan = self.plan.clone();
         let guards: Vec<_> = plan.requires.iter().collect();
-        let more = Needs {
-            backups: plan.replay_bases(),
-            ..self.baseline_needs()
-        };
+        let more = Needs { backups: plan.replay_bases(), ..self.baseline_needs() };
         let Some(view) = self.fresh_view(&guards, more).await? else {
             return Ok(Flow::Failed(RunFailure::Interrupted));
         };
@@ -549,19 +535,13 @@ impl Executor {
         let end = self.release_after(end).await?;
         self.record(vec![Event::RunEnded { end: end.clone() }])?;
         self.copies.flush(&self.summary_line()).await;
-        Ok(FinishedRun {
-            end,
-            state: self.state,
-        })
+        Ok(FinishedRun { end, state: self.state })
     }
 
     fn end_unrecorded(self, end: RunEnd) -> FinishedRun {
         let event = Event::RunEnded { end: end.clone() };
         let _ = self.options.events.send((self.world.now_ms(), event));
-        FinishedRun {
-            end,
-            state: self.state,
-        }
+        FinishedRun { end, state: self.state }
     }
 
     /// The run as it stands, for the hosts' histories.

@@ -42,16 +42,10 @@ impl Executor {
             _ => Mode::Send,
         };
         let mut actions = if undo {
-            self.keeping_alive(
-                step,
-                host,
-                undo_actions(&self.plan, step, host, &self.state),
-            )
+            self.keeping_alive(step, host, undo_actions(&self.plan, step, host, &self.state))
         } else {
             let actions = self.forward_actions(work).into_iter().enumerate();
-            actions
-                .map(|(index, action)| state.with_written_keys(index, &action))
-                .collect()
+            actions.map(|(index, action)| state.with_written_keys(index, &action)).collect()
         };
         for (index, action) in actions.iter_mut().enumerate() {
             self.add_inputs(action);
@@ -89,11 +83,7 @@ impl Executor {
             empties_listed_member: !undo && empties_listed_member(&self.plan, step, work),
             journal: JournalUpdate::default(),
         };
-        Some(Task {
-            host: host.clone(),
-            order,
-            mode,
-        })
+        Some(Task { host: host.clone(), order, mode })
     }
 
     /// Sends orders and waits until they end. The operator's first stop lets running orders finish
@@ -110,17 +100,12 @@ impl Executor {
         let mut in_flight: BTreeMap<HostName, Order> = BTreeMap::new();
         let mut ends = BTreeMap::new();
         loop {
-            self.start_tasks(&mut waiting, &mut running, &mut in_flight)
-                .await?;
+            self.start_tasks(&mut waiting, &mut running, &mut in_flight).await?;
             if running.is_empty() {
                 return Ok(ends);
             }
             let mut stop = self.options.stop.clone();
-            let next = if self.state.stop_requested {
-                Stop::Now
-            } else {
-                Stop::Finish
-            };
+            let next = if self.state.stop_requested { Stop::Now } else { Stop::Finish };
             tokio::select! {
                 joined = running.join_next() => {
                     let Some(result) = joined.map(unwrap_panic) else { continue };
@@ -160,9 +145,8 @@ impl Executor {
         let room = self.options.forks.max(1).saturating_sub(running.len());
         // Members that start at the same moment wait for each other's answer to the initial
         // corruption check, which kubeadm enables: 7 s for each peer.
-        let mut pod_starts = in_flight
-            .iter()
-            .any(|(host, order)| self.starts_member_pod(host, order));
+        let mut pod_starts =
+            in_flight.iter().any(|(host, order)| self.starts_member_pod(host, order));
         let mut starting = Vec::new();
         for task in std::mem::take(waiting) {
             let is_pod = self.starts_member_pod(&task.host, &task.order);
@@ -180,12 +164,7 @@ impl Executor {
             self.record(intents)?;
             refusal = self.share_intents(&starting).await;
         }
-        for Task {
-            host,
-            mut order,
-            mode,
-        } in starting
-        {
+        for Task { host, mut order, mode } in starting {
             order.journal = self.copies.update_for(&host);
             let messages = Messages::take_from(&mut order, &self.plan.members);
             in_flight.insert(host.clone(), order.clone());
@@ -238,11 +217,7 @@ impl Executor {
         };
         let step_state = self.state.steps.get(&order.step);
         let state = step_state.map(|s| s.host(&result.host)).unwrap_or_default();
-        let work = if order.undo {
-            state.undo
-        } else {
-            state.forward
-        };
+        let work = if order.undo { state.undo } else { state.forward };
         if work.outcomes.get(&order.attempt) == Some(&Some(outcomes.clone())) {
             return Ok(());
         }

@@ -66,13 +66,7 @@ impl Executor {
     }
 
     fn value_of(&self, input: &InputVariable) -> Option<&String> {
-        self.state
-            .steps
-            .get(&input.step)?
-            .hosts
-            .get(&input.host)?
-            .given
-            .get(&input.name)
+        self.state.steps.get(&input.step)?.hosts.get(&input.host)?.given.get(&input.name)
     }
 
     pub(super) fn add_inputs(&self, action: &mut Action) {
@@ -93,16 +87,14 @@ impl Executor {
             self.value_of(input).is_none() && secret_giver(&self.plan, &self.state, input).is_none()
         })?;
         let mut steps = self.plan.all_steps();
-        Some(
-            match steps.find(|giver| giver.number == missing.step && giver.skipped.is_none()) {
-                Some(giver) => format!(
-                    "step {} gave no text for `{}`",
-                    self.plan.shown_number(giver.number),
-                    missing.name
-                ),
-                None => format!("the step that gives `{}` was skipped", missing.name),
-            },
-        )
+        Some(match steps.find(|giver| giver.number == missing.step && giver.skipped.is_none()) {
+            Some(giver) => format!(
+                "step {} gave no text for `{}`",
+                self.plan.shown_number(giver.number),
+                missing.name
+            ),
+            None => format!("the step that gives `{}` was skipped", missing.name),
+        })
     }
 
     /// No program runs without one of its values. A cleanup then has nothing to take back.
@@ -125,11 +117,7 @@ impl Executor {
             );
             let (step, host) = (step.number, work.host.clone());
             self.record(vec![
-                Event::HostSkipped {
-                    step,
-                    host: host.clone(),
-                    reason,
-                },
+                Event::HostSkipped { step, host: host.clone(), reason },
                 Event::Warning { step, host, text },
             ])?;
         }
@@ -152,10 +140,8 @@ impl Executor {
 
 /// Also those of the undo, which mustn't find one missing later.
 fn inputs(work: &HostWork) -> impl Iterator<Item = &InputVariable> {
-    let actions = work
-        .actions
-        .iter()
-        .flat_map(|planned| planned.undo.iter().chain([&planned.action]));
+    let actions =
+        work.actions.iter().flat_map(|planned| planned.undo.iter().chain([&planned.action]));
     actions.flat_map(|action| match action {
         Action::Shell { late, .. } => late.inputs.as_slice(),
         _ => &[],

@@ -63,11 +63,7 @@ impl Executor {
         let text = prompt.clone();
         if self.wait_for_answer(move || ask(&text)).await {
             let confirmed = prompts.into_iter();
-            self.record(
-                confirmed
-                    .map(|prompt| Event::Confirmed { prompt })
-                    .collect(),
-            )?;
+            self.record(confirmed.map(|prompt| Event::Confirmed { prompt }).collect())?;
             return Ok(Flow::Continue);
         }
 

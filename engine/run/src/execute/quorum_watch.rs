@@ -29,10 +29,7 @@ impl QuorumWatch {
     pub(super) async fn changed(&mut self) -> Option<Quorum> {
         if self.lost_leader.join_next().await.is_some() {
             self.lost_leader = JoinSet::new();
-            return Some(Quorum {
-                voters: 2,
-                ..Quorum::default()
-            });
+            return Some(Quorum { voters: 2, ..Quorum::default() });
         }
         loop {
             self.members.join_next().await?.ok()?;
@@ -58,19 +55,11 @@ impl Executor {
         let (true, Some(joining)) = (is_single, tasks.iter().find(promotes_first)) else {
             return watchers;
         };
-        for spec in self
-            .plan
-            .members
-            .values()
-            .filter(|spec| spec.host != joining.host)
-        {
+        for spec in self.plan.members.values().filter(|spec| spec.host != joining.host) {
             let spec = spec.clone();
             let world = self.world.clone();
             watchers.spawn(async move {
-                while !Box::pin(world.member(&spec, MemberQuery::default()))
-                    .await
-                    .has_no_leader()
-                {
+                while !Box::pin(world.member(&spec, MemberQuery::default())).await.has_no_leader() {
                     world.sleep(LEADER_POLL_MS).await;
                 }
             });
@@ -79,10 +68,8 @@ impl Executor {
     }
 
     pub(super) fn watch_quorum(&self, tasks: &[Task]) -> QuorumWatch {
-        let mut watch = QuorumWatch {
-            lost_leader: self.watch_single_voter(tasks),
-            ..QuorumWatch::default()
-        };
+        let mut watch =
+            QuorumWatch { lost_leader: self.watch_single_voter(tasks), ..QuorumWatch::default() };
         let has_outage = self.plan.items.contains(&PlanItem::OutageEnds);
         let lost = self.quorum.filter(|quorum| has_outage && quorum.is_lost());
         let Some((lost, pause_ms)) = lost.zip(self.world.quorum_poll_ms()) else {
@@ -90,17 +77,12 @@ impl Executor {
         };
         watch.seen.voters = lost.voters;
         let starting = tasks.iter().filter(|task| {
-            let change = self
-                .plan
-                .member_change(&task.host, task.order.actions.iter());
+            let change = self.plan.member_change(&task.host, task.order.actions.iter());
             change.is_some_and(|change| change.runs_afterwards && change.stops_at.is_none())
         });
         for spec in starting.filter_map(|task| self.plan.members.get(&task.host).cloned()) {
             let world = self.world.clone();
-            let query = MemberQuery {
-                timeout_ms: MEMBER_TIMEOUT_MS,
-                ..MemberQuery::default()
-            };
+            let query = MemberQuery { timeout_ms: MEMBER_TIMEOUT_MS, ..MemberQuery::default() };
             watch.members.spawn(async move {
                 loop {
                     world.sleep(pause_ms).await;

@@ -58,11 +58,7 @@ impl Executor {
         let Some((progress, work)) = state.and_then(|state| state.hosts.get(host)).zip(work) else {
             return false;
         };
-        let attempts = if undo {
-            &progress.undo
-        } else {
-            &progress.forward
-        };
+        let attempts = if undo { &progress.undo } else { &progress.forward };
         let ended = self.ended_attempts.get(&(step.number, host.clone(), undo));
         if attempts.phase() != WorkPhase::Unknown || ended != Some(&attempts.last()) {
             return false;
@@ -112,11 +108,7 @@ impl Executor {
             let step = self.plan.steps().find(|s| s.number == work.step)?;
             let mut task = self.task(step, &work.host, work.undo)?;
             let state = self.state.steps.get(&work.step)?.host(&work.host);
-            let attempts = if work.undo {
-                &state.undo
-            } else {
-                &state.forward
-            };
+            let attempts = if work.undo { &state.undo } else { &state.forward };
             task.order.attempt = attempts.last();
             task.mode = Mode::Follow;
             Some(task)

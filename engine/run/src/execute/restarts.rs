@@ -68,9 +68,7 @@ impl Executor {
             Some(hazards_of_work(view, &work.host, facts, &work.actions))
         });
         let Some(verdict) = Hazard::verdict(&hazards.flatten().collect::<Vec<_>>()) else {
-            return stopping
-                .iter()
-                .find_map(|work| self.refuse_restart(step, &work.host, view));
+            return stopping.iter().find_map(|work| self.refuse_restart(step, &work.host, view));
         };
         let (why, help) = (verdict.headline(), verdict.help().unwrap_or_default());
         Some(RunFailure::Refused(format!("{why}; {help}")))

@@ -119,8 +119,5 @@ impl Executor {
 }
 
 fn without_requires(step: &PlanStep) -> PlanStep {
-    PlanStep {
-        requires: Vec::new(),
-        ..step.clone()
-    }
+    PlanStep { requires: Vec::new(), ..step.clone() }
 }

@@ -30,12 +30,7 @@ impl Executor {
     /// the round's end.
     pub(super) async fn check_round(&mut self) -> Result<Option<RunFailure>, RunError> {
         let plan = self.plan.clone();
-        match self
-            .state
-            .cursor
-            .checked_sub(1)
-            .and_then(|at| plan.items.get(at))
-        {
+        match self.state.cursor.checked_sub(1).and_then(|at| plan.items.get(at)) {
             Some(PlanItem::Ensure(guard)) => self.check_awaited(guard).await,
             _ => Ok(None),
         }
@@ -62,15 +57,12 @@ impl Executor {
                     if !self.undone_rounds.checked.insert(at) {
                         break;
                     }
-                    return Ok(self
-                        .check_awaited(guard)
-                        .await?
-                        .map(|failure| match failure {
-                            RunFailure::NotEnsured(why) => {
-                                RunFailure::Stuck(format!("after the undo of its round, {why}"))
-                            }
-                            other => other,
-                        }));
+                    return Ok(self.check_awaited(guard).await?.map(|failure| match failure {
+                        RunFailure::NotEnsured(why) => {
+                            RunFailure::Stuck(format!("after the undo of its round, {why}"))
+                        }
+                        other => other,
+                    }));
                 }
                 PlanItem::Ensure(guard) => has_left_own_round |= guard.is_pending_check(),
                 _ => {}
@@ -109,10 +101,7 @@ impl Executor {
         let limit_ms = pending.within_ms.unwrap_or(END_LIMIT_MS);
         let waited_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
         let problem = if is_settled.holds() {
-            match self
-                .check_members(members, limit_ms.saturating_sub(waited_ms))
-                .await?
-            {
+            match self.check_members(members, limit_ms.saturating_sub(waited_ms)).await? {
                 Some(RunFailure::NotEnsured(why)) => Some(why),
                 Some(other) => return Ok(Some(other)),
                 None => None,
@@ -128,9 +117,7 @@ impl Executor {
         }
         let serves = match problem {
             Some(why) => Verdict::unknown(why),
-            None => Verdict::Holds {
-                observed: "it has committed a write".to_owned(),
-            },
+            None => Verdict::Holds { observed: "it has committed a write".to_owned() },
         };
         self.record(vec![
             guard_event(None, pending, &[], is_settled),

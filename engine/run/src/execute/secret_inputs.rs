@@ -56,11 +56,7 @@ impl Executor {
 
     async fn regain_inputs(&mut self, actions: &[Action]) -> Result<Option<RunFailure>, RunError> {
         let plan = self.plan.clone();
-        for input in actions
-            .iter()
-            .filter_map(Action::late_values)
-            .flat_map(|late| &late.inputs)
-        {
+        for input in actions.iter().filter_map(Action::late_values).flat_map(|late| &late.inputs) {
             if self.secret_variable(input).is_none()
                 && let Some((step, action)) = secret_giver(&plan, &self.state, input)
                 && let Some(failure) = Box::pin(self.regain(input, step, action.clone())).await?
@@ -79,13 +75,7 @@ impl Executor {
     ) -> Result<Option<RunFailure>, RunError> {
         let (host, number) = (&input.host, self.plan.shown_number(step.number));
         let lost = format!("`{}` is secret, so it wasn't stored", input.name);
-        if !matches!(
-            action,
-            Action::Shell {
-                read_only: true,
-                ..
-            }
-        ) && !self.options.repeat_unknown
+        if !matches!(action, Action::Shell { read_only: true, .. }) && !self.options.repeat_unknown
         {
             return Ok(Some(RunFailure::Failed(format!(
                 "{lost}, and its shell command in step {number} isn't marked `changes nothing`; to run that program again, resume with `--repeat-unknown`"
@@ -96,11 +86,7 @@ impl Executor {
         }
         self.add_inputs(&mut action);
         let text = format!("{lost}: its shell command in step {number} runs again on `{host}`");
-        self.record(vec![Event::Warning {
-            step: step.number,
-            host: host.clone(),
-            text,
-        }])?;
+        self.record(vec![Event::Warning { step: step.number, host: host.clone(), text }])?;
         let order = Order {
             run: self.plan.run.clone(),
             cluster: self.plan.cluster.clone(),
@@ -114,10 +100,8 @@ impl Executor {
             verified_next: None,
             empties_listed_member: false,
         };
-        let (events, mut stop) = (
-            tokio::sync::mpsc::unbounded_channel().0,
-            self.options.stop.clone(),
-        );
+        let (events, mut stop) =
+            (tokio::sync::mpsc::unbounded_channel().0, self.options.stop.clone());
         let end = tokio::select! {
             result = deliver(self.world.clone(), host.clone(), order.clone(), Mode::Send, Messages::default(), events) => result.end,
             () = stop.at_least(Stop::Now) => return Ok(Some(RunFailure::Interrupted)),

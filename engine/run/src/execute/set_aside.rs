@@ -20,9 +20,7 @@ impl Executor {
             return Ok(());
         }
         let mut hosts = BTreeSet::new();
-        for (host, answer) in self
-            .ask_hosts(self.hosts_with_changed_files(), SetAside::List)
-            .await
+        for (host, answer) in self.ask_hosts(self.hosts_with_changed_files(), SetAside::List).await
         {
             let is_planned = self.plan.forecast.without_undo_copies.contains(&host);
             match answer {
@@ -87,9 +85,7 @@ impl Executor {
             let world = self.world.clone();
             let plan = self.plan.clone();
             tasks.spawn(async move {
-                let answer = world
-                    .set_aside_files(&host, &plan.cluster, &plan.run, request)
-                    .await;
+                let answer = world.set_aside_files(&host, &plan.cluster, &plan.run, request).await;
                 (host, answer)
             });
         }

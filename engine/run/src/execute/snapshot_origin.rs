@@ -63,9 +63,9 @@ impl Executor {
 /// The snapshot on the host that an action restores, if the plan doesn't know its content.
 fn snapshot_without_origin(action: &Action) -> Option<&str> {
     match action {
-        Action::RestoreDataDir {
-            snapshot, origin, ..
-        } if origin.snapshot_sha256.is_empty() => Some(snapshot),
+        Action::RestoreDataDir { snapshot, origin, .. } if origin.snapshot_sha256.is_empty() => {
+            Some(snapshot)
+        }
         _ => None,
     }
 }

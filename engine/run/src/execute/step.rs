@@ -149,9 +149,7 @@ impl Executor {
             BatchState::Unchecked if pending.is_empty() => true,
             BatchState::Unchecked if step.strategy == Strategy::Parallel => false,
             // In a rolling step, each batch must be healthy before the next one starts.
-            BatchState::Unchecked => !pending
-                .iter()
-                .any(|host| self.must_finish_first(step, host)),
+            BatchState::Unchecked => !pending.iter().any(|host| self.must_finish_first(step, host)),
         }
     }
 
@@ -210,9 +208,7 @@ impl Executor {
 
     fn has_started_work(&self, number: usize) -> bool {
         self.state.steps.get(&number).is_some_and(|step| {
-            step.hosts
-                .values()
-                .any(|h| h.forward.phase() != WorkPhase::NotStarted)
+            step.hosts.values().any(|h| h.forward.phase() != WorkPhase::NotStarted)
         })
     }
 
@@ -235,9 +231,8 @@ impl Executor {
         if step.strategy == Strategy::Parallel {
             return left;
         }
-        let (started, fresh): (Vec<_>, Vec<_>) = left
-            .into_iter()
-            .partition(|h| !state.host(h).forward.outcomes.is_empty());
+        let (started, fresh): (Vec<_>, Vec<_>) =
+            left.into_iter().partition(|h| !state.host(h).forward.outcomes.is_empty());
         if started.is_empty() { fresh } else { started }
     }
 
@@ -254,11 +249,7 @@ impl Executor {
         let is_done = |work: &HostWork| {
             state.is_some_and(|s| s.host(&work.host).is_done()) || self.nothing_to_do(work)
         };
-        step.work
-            .iter()
-            .filter(|work| !is_done(work))
-            .map(|work| work.host.clone())
-            .collect()
+        step.work.iter().filter(|work| !is_done(work)).map(|work| work.host.clone()).collect()
     }
 
     /// Hosts of the step where an order may be running: it is followed before anything else.
@@ -285,11 +276,7 @@ impl Executor {
         waiting: &mut Option<Instant>,
     ) -> Result<BatchDecision, RunError> {
         let in_flight = self.in_flight(step);
-        let fresh: Vec<_> = pending
-            .iter()
-            .filter(|h| !in_flight.contains(h))
-            .cloned()
-            .collect();
+        let fresh: Vec<_> = pending.iter().filter(|h| !in_flight.contains(h)).cloned().collect();
         if fresh.is_empty() {
             return Ok(BatchDecision::Start(in_flight));
         }
@@ -318,9 +305,7 @@ impl Executor {
         };
         *waiting = None;
         // A guard can't hold without its host, so the step's wait comes first.
-        let mut silent = hosts
-            .iter()
-            .filter_map(|h| Some((h, view.hosts.get(h)?.as_ref().err()?)));
+        let mut silent = hosts.iter().filter_map(|h| Some((h, view.hosts.get(h)?.as_ref().err()?)));
         let holds = |guard: &&PlannedGuard| guard.passes(&evaluate_planned(guard, &hosts, &view));
         if !guards.iter().all(holds)
             && silent.any(|(host, error)| self.can_wait_for(step, host, error, false))
@@ -356,10 +341,7 @@ impl Executor {
     /// no reason to refuse the rest: a member that it started isn't a foreign one.
     fn step_guards(&self, step: &PlanStep) -> Vec<PlannedGuard> {
         let hosts = self.state.steps.get(&step.number).map(|s| &s.hosts);
-        let started = hosts
-            .into_iter()
-            .flatten()
-            .filter(|(_, h)| h.forward.may_have_changed());
+        let started = hosts.into_iter().flatten().filter(|(_, h)| h.forward.may_have_changed());
         let unfinished = started.clone().filter(|(_, h)| !h.is_done());
         let started: Vec<_> = started.map(|(host, _)| host.clone()).collect();
         let unfinished: Vec<_> = unfinished.map(|(host, _)| host.clone()).collect();
@@ -434,9 +416,7 @@ impl Executor {
         {
             unreachable_hosts.retain(|_, error| !lacks_lock(error));
         }
-        let failure = self
-            .evaluate_batch(step, &answered, unreachable_hosts, undo)
-            .await?;
+        let failure = self.evaluate_batch(step, &answered, unreachable_hosts, undo).await?;
         Ok(failure.or(lost))
     }
 

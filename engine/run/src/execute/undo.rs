@@ -44,11 +44,7 @@ impl Executor {
                     return Ok(RunFailure::Interrupted);
                 };
                 let state = self.state.steps.get(&step.number);
-                hosts.extend(
-                    state
-                        .into_iter()
-                        .flat_map(|s| s.unconfirmed.iter().cloned()),
-                );
+                hosts.extend(state.into_iter().flat_map(|s| s.unconfirmed.iter().cloned()));
                 hosts.retain(|host| !is_serving_voter(host, &view));
                 hosts.append(&mut self.checks.failed);
                 hosts.sort();
@@ -92,9 +88,7 @@ impl Executor {
 
     fn failure_reason(&self, step: &PlanStep, hosts: &[HostName]) -> Option<String> {
         let state = self.state.steps.get(&step.number)?;
-        hosts
-            .iter()
-            .find_map(|host| state.host(host).forward.reason())
+        hosts.iter().find_map(|host| state.host(host).forward.reason())
     }
 
     /// Undoes a step on these hosts, and waits until their members serve again.
@@ -103,10 +97,7 @@ impl Executor {
         step: &PlanStep,
         hosts: &[HostName],
     ) -> Result<Option<RunFailure>, RunError> {
-        let restarted: Vec<_> = hosts
-            .iter()
-            .filter(|h| self.undo_starts_member(step, h))
-            .collect();
+        let restarted: Vec<_> = hosts.iter().filter(|h| self.undo_starts_member(step, h)).collect();
         loop {
             let mut left = hosts_to_undo(&self.plan, step, &self.state);
             left.retain(|host| hosts.contains(host));
@@ -156,17 +147,12 @@ impl Executor {
             action.is_reboot()
                 || (action.waits_for_service() && action.service_state().is_some_and(is_start))
         };
-        undo_actions(&self.plan, step, host, &self.state)
-            .iter()
-            .any(starts)
+        undo_actions(&self.plan, step, host, &self.state).iter().any(starts)
     }
 
     /// What the members report now; none: the operator wants to stop.
     async fn member_view(&mut self) -> Result<Option<Arc<View>>, RunError> {
-        let mut needs = Needs {
-            members: self.plan.members.clone(),
-            ..Needs::default()
-        };
+        let mut needs = Needs { members: self.plan.members.clone(), ..Needs::default() };
         needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
         self.fresh_view(&[], needs).await
     }
@@ -186,9 +172,7 @@ impl Executor {
                 change.is_some_and(|change| change.stops_at.is_some() && change.runs_afterwards);
             mentions_stop |= actions.iter().any(Action::mentions_stop);
             restarts_any |= actions.iter().any(is_restart);
-            runs_program |= actions
-                .iter()
-                .any(|action| matches!(action, Action::Shell { .. }));
+            runs_program |= actions.iter().any(|action| matches!(action, Action::Shell { .. }));
         }
         if restarts_member && let Some(failed) = self.failed_together(step, &hosts).await? {
             return Ok(Ok(failed));
@@ -231,9 +215,7 @@ impl Executor {
             return Ok(None);
         }
         let view = self.member_view().await?;
-        Ok(view
-            .is_some_and(|view| !view.quorum().holds())
-            .then_some(failed))
+        Ok(view.is_some_and(|view| !view.quorum().holds()).then_some(failed))
     }
 
     pub(super) async fn undo_batch(
@@ -261,8 +243,7 @@ impl Executor {
         }
         let mut check = check.clone();
         check.guard.skip_programs_on(&others);
-        self.wait_for_guard(Some(step.number), &check, &Needs::default())
-            .await
+        self.wait_for_guard(Some(step.number), &check, &Needs::default()).await
     }
 
     /// The next member to restart: one at a time, and only while the others have quorum, whatever
@@ -284,11 +265,8 @@ impl Executor {
         if first.is_some() || self.plan.members.len() == 1 {
             return Ok(Ok(first.map_or(hosts, |host| vec![host])));
         }
-        let rolling = PlanStep {
-            strategy: Strategy::RollingQuorumSafe,
-            leader_last: true,
-            ..step.clone()
-        };
+        let rolling =
+            PlanStep { strategy: Strategy::RollingQuorumSafe, leader_last: true, ..step.clone() };
         let patience =
             Instant::now() + Duration::from_millis(GUESS_WAIT_MS.min(step.timeout_ms / 2));
         let mut waiting = None;
@@ -297,11 +275,8 @@ impl Executor {
                 return Ok(Err(RunFailure::Interrupted));
             };
             let healthy = view.quorum().healthy;
-            let is_unharmed = healthy
-                >= *self
-                    .healthy_before_undo
-                    .entry(step.number)
-                    .or_insert(healthy);
+            let is_unharmed =
+                healthy >= *self.healthy_before_undo.entry(step.number).or_insert(healthy);
             let why = match choose(&rolling, &hosts, &view) {
                 Batch::Hosts(mut batch) => {
                     batch.truncate(1);

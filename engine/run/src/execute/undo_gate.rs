@@ -34,16 +34,13 @@ impl Executor {
             true => self.outage_of_undo(&started?.hosts, &view)?,
             false => Self::undo_refusal(verdict.headline()),
         };
-        Some(RunEnd::Refused {
-            reason: StopReason::Failure(reason),
-        })
+        Some(RunEnd::Refused { reason: StopReason::Failure(reason) })
     }
 
     /// The undo of a start is a stop, and the cluster may need these members by now.
     fn outage_of_undo(&self, started: &[HostName], view: &View) -> Option<String> {
-        let stopping = started
-            .iter()
-            .filter(|host| view.is_in_step(host) && self.state.touched_host(host));
+        let stopping =
+            started.iter().filter(|host| view.is_in_step(host) && self.state.touched_host(host));
         let stopping: Vec<_> = stopping.map(HostName::as_str).collect();
         (view.quorum().holds() && !view.quorum().survives_stop(stopping.len())).then(|| {
             format!(
@@ -58,12 +55,9 @@ impl Executor {
         step: &PlanStep,
         hosts: &[HostName],
     ) -> Result<Option<RunFailure>, RunError> {
-        let actions = hosts
-            .iter()
-            .flat_map(|host| undo_actions(&self.plan, step, host, &self.state));
-        let effects: Vec<_> = actions
-            .filter_map(|action| action.data_effect(None))
-            .collect();
+        let actions =
+            hosts.iter().flat_map(|host| undo_actions(&self.plan, step, host, &self.state));
+        let effects: Vec<_> = actions.filter_map(|action| action.data_effect(None)).collect();
         let stake = self.undo_stake();
         let may_stop_again = hosts.iter().any(|host| self.stops_member(step, host));
         if self.gate.undo.is_due(&effects) && (may_stop_again || !stake.hosts.is_empty()) {
@@ -97,17 +91,11 @@ impl Executor {
     fn moves_of_undo(&self, host: &HostName) -> Vec<Action> {
         let steps = self.plan.steps();
         let actions = steps.flat_map(|step| undo_actions(&self.plan, step, host, &self.state));
-        actions
-            .filter(|action| action.data_effect(None) == Some(DataEffect::Moves))
-            .collect()
+        actions.filter(|action| action.data_effect(None) == Some(DataEffect::Moves)).collect()
     }
 
     fn undo_stake(&self) -> Stake {
-        let hosts = self
-            .plan
-            .members
-            .keys()
-            .filter(|host| !self.moves_of_undo(host).is_empty());
+        let hosts = self.plan.members.keys().filter(|host| !self.moves_of_undo(host).is_empty());
         let (hosts, kept) = (hosts.cloned().collect(), Kept::Others);
         Stake { hosts, kept }
     }
@@ -128,12 +116,10 @@ impl Executor {
     fn is_as_restored(&self, host: &HostName, view: &View) -> bool {
         view.held_data(host).is_some_and(|copy| {
             let last = copy.database.last_revision();
-            let is_own = copy
-                .receipt()
-                .is_some_and(|r| r.run == self.plan.run && last <= r.revision);
-            let has_never_run = copy
-                .log
-                .is_some_and(|log| log.last_term == 1 && log.writes.is_empty());
+            let is_own =
+                copy.receipt().is_some_and(|r| r.run == self.plan.run && last <= r.revision);
+            let has_never_run =
+                copy.log.is_some_and(|log| log.last_term == 1 && log.writes.is_empty());
             has_never_run || is_own && copy.pending_writes.is_empty()
         })
     }
@@ -141,15 +127,10 @@ impl Executor {
 
 /// Putting old data back does nothing if that data was never moved away.
 fn takes_effect(action: &Action, host: &HostName, view: &View) -> bool {
-    let Action::ReinstateDataDir {
-        data_dir, aside, ..
-    } = action
-    else {
+    let Action::ReinstateDataDir { data_dir, aside, .. } = action else {
         return true;
     };
     let name = aside.rsplit('/').next().unwrap_or(aside);
-    let dir = view
-        .facts(host)
-        .and_then(|facts| facts.data_dirs.get(data_dir));
+    let dir = view.facts(host).and_then(|facts| facts.data_dirs.get(data_dir));
     dir.is_none_or(|dir| dir.aside.iter().any(|found| found.ends_with(name)))
 }

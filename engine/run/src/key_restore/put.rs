@@ -26,9 +26,7 @@ impl<A: KeyApi> KeyWriter<'_, A> {
             return self.decide_undo(host, put, planned, now).await;
         }
         let key = &planned.key;
-        let wanted = put
-            .text()
-            .ok_or_else(|| format!("the secret value of `{key}` is missing"))?;
+        let wanted = put.text().ok_or_else(|| format!("the secret value of `{key}` is missing"))?;
         let written = self.written.get(0);
         if has_value(now, wanted) {
             // An answer was lost.

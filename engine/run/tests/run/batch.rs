@@ -50,10 +50,7 @@ fn view(members: &[Health], leader: usize) -> View {
         })
         .collect();
     let probe = |(index, health): (usize, &Health)| {
-        let silent = |cause| MemberProbe::Silent {
-            cause,
-            detail: String::new(),
-        };
+        let silent = |cause| MemberProbe::Silent { cause, detail: String::new() };
         let serving = |leader| {
             MemberProbe::Serving(Box::new(MemberStatus {
                 member_id: index as u64 + 1,
@@ -73,11 +70,7 @@ fn view(members: &[Health], leader: usize) -> View {
     View {
         specs: (0..members.len()).map(|i| (name(i), spec(i))).collect(),
         cluster: ClusterView {
-            members: members
-                .iter()
-                .enumerate()
-                .map(probe)
-                .collect::<BTreeMap<_, _>>(),
+            members: members.iter().enumerate().map(probe).collect::<BTreeMap<_, _>>(),
         },
         ..View::default()
     }
@@ -100,11 +93,7 @@ fn step(strategy: Order, leader_last: bool) -> PlanStep {
         ensures: vec![],
         work: vec![],
         skipped: None,
-        quorum_after: Quorum {
-            voters: 3,
-            healthy: 3,
-            unknown: 0,
-        },
+        quorum_after: Quorum { voters: 3, healthy: 3, unknown: 0 },
     }
 }
 
@@ -117,11 +106,7 @@ fn cluster() -> impl Strategy<Value = (Vec<Health>, usize, Vec<bool>)> {
         1 => Just(Health::HostDown),
     ];
     (1usize..8).prop_flat_map(move |n| {
-        (
-            prop::collection::vec(health.clone(), n),
-            0..n,
-            prop::collection::vec(any::<bool>(), n),
-        )
+        (prop::collection::vec(health.clone(), n), 0..n, prop::collection::vec(any::<bool>(), n))
     })
 }
 

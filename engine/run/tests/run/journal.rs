@@ -11,21 +11,12 @@ use runbook_run::{JournalError, Ledger, LocalLockError, RunsDir};
 
 fn events() -> Vec<Event> {
     let host = HostName::new("etcd1");
-    let mut events = vec![Event::Locked {
-        hosts: vec![host.clone()],
-    }];
+    let mut events = vec![Event::Locked { hosts: vec![host.clone()] }];
     for step in 1..4 {
         events.push(Event::StepStarted { step });
-        events.push(Event::WorkIntended {
-            step,
-            host: host.clone(),
-            attempt: 1,
-            undo: false,
-        });
+        events.push(Event::WorkIntended { step, host: host.clone(), attempt: 1, undo: false });
     }
-    events.push(Event::RunEnded {
-        end: RunEnd::Done { changed: true },
-    });
+    events.push(Event::RunEnded { end: RunEnd::Done { changed: true } });
     events
 }
 
@@ -57,11 +48,7 @@ fn reads_back_what_was_appended() {
 fn live_events_are_not_stored() {
     let (_dir, runs) = sample_run();
     let (mut journal, before) = runs.open("r1").unwrap();
-    let live = Event::ActionStarted {
-        step: 1,
-        host: HostName::new("etcd1"),
-        action: 0,
-    };
+    let live = Event::ActionStarted { step: 1, host: HostName::new("etcd1"), action: 0 };
     journal.append(&[live], 8).unwrap();
     assert_eq!(runs.read("r1").unwrap(), before);
 }
@@ -116,10 +103,7 @@ fn finds_missing_and_swapped_lines() {
     for bad in [without, swapped] {
         fs::write(&path, bad.join("\n") + "\n").unwrap();
         let error = runs.read("r1").unwrap_err();
-        assert!(
-            matches!(error, JournalError::Corrupt { record: 2, .. }),
-            "{error}"
-        );
+        assert!(matches!(error, JournalError::Corrupt { record: 2, .. }), "{error}");
     }
 }
 
@@ -129,22 +113,14 @@ fn finds_missing_and_swapped_lines() {
 fn an_error_names_the_journal_that_cannot_be_created() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("runs"), "").unwrap();
-    let error = RunsDir::new(dir.path().join("runs"))
-        .create("r1")
-        .unwrap_err();
-    assert!(
-        error.to_string().contains("runs/r1/journal.jsonl"),
-        "{error}"
-    );
+    let error = RunsDir::new(dir.path().join("runs")).create("r1").unwrap_err();
+    assert!(error.to_string().contains("runs/r1/journal.jsonl"), "{error}");
 }
 
 #[test]
 fn a_run_id_is_unique_and_a_plain_name() {
     let (_dir, runs) = sample_run();
-    assert!(matches!(
-        runs.create("r1").unwrap_err(),
-        JournalError::Exists { .. }
-    ));
+    assert!(matches!(runs.create("r1").unwrap_err(), JournalError::Exists { .. }));
     for bad in ["", "..", "../x", "a/b", "-x", "a\nb", ".locks"] {
         let error = runs.create(bad).unwrap_err();
         assert!(matches!(error, JournalError::RunId { .. }), "{bad:?}");
@@ -174,15 +150,9 @@ fn a_cluster_has_one_lock_that_names_its_holder() {
 fn only_one_process_can_continue_a_run() {
     let (_dir, runs) = sample_run();
     let (mut journal, _) = runs.open("r1").unwrap();
-    assert!(matches!(
-        runs.open("r1").unwrap_err(),
-        JournalError::Busy { .. }
-    ));
+    assert!(matches!(runs.open("r1").unwrap_err(), JournalError::Busy { .. }));
     journal.append(&[Event::StopRequested], 9).unwrap();
-    assert_eq!(
-        runs.read("r1").unwrap().last().unwrap().event,
-        Event::StopRequested
-    );
+    assert_eq!(runs.read("r1").unwrap().last().unwrap().event, Event::StopRequested);
     drop(journal);
     runs.open("r1").unwrap();
 }
@@ -272,15 +242,9 @@ fn events_keep_their_stored_names() {
 fn refuses_what_a_newer_release_wrote() {
     for (record, reason) in [
         (r#""format":99,"event":7"#, "its format is 99"),
-        (
-            r#""event":{"plan":{"version":99}}"#,
-            "its plan's format is 99",
-        ),
+        (r#""event":{"plan":{"version":99}}"#, "its plan's format is 99"),
         (r#""event":{"event":"later"}"#, "doesn't know `later`"),
-        (
-            r#""event":{"event":"step-started","step":1,"later":true}"#,
-            "doesn't know `later`",
-        ),
+        (r#""event":{"event":"step-started","step":1,"later":true}"#, "doesn't know `later`"),
     ] {
         let error = read_records(&[record.to_owned()]).unwrap_err().to_string();
         assert!(error.contains("written by a newer runbook"), "{error}");

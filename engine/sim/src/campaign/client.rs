@@ -50,10 +50,8 @@ pub(super) fn existing_data(model: &Model) -> AcknowledgedWrites {
 /// since no one knows about it.
 pub(super) fn start(world: &SimWorld, id: u64) -> Arc<Mutex<ClientWrites>> {
     let before = world.model();
-    let writes = Arc::new(Mutex::new(ClientWrites {
-        acknowledged: existing_data(&before),
-        count: 0,
-    }));
+    let writes =
+        Arc::new(Mutex::new(ClientWrites { acknowledged: existing_data(&before), count: 0 }));
     let cluster_exists = !existing_data(&before).is_empty();
     let (shared, mut rng, mut number) = (writes.clone(), Rng::new(!id), 0);
     world.on_every_trigger(move |trigger, model| {

@@ -123,17 +123,12 @@ impl<'a> SimulatedOperator<'a> {
 
     fn inject_host_fault(&self, index: usize, at: &Trigger, host: &HostName, fault: &HostFault) {
         let (host, fault, happened) = (host.clone(), fault.clone(), self.happened.clone());
-        let (world, transcript, journal) = (
-            self.world.clone(),
-            self.transcript.clone(),
-            self.journal.clone(),
-        );
+        let (world, transcript, journal) =
+            (self.world.clone(), self.transcript.clone(), self.journal.clone());
         let plan = self.start.plan.clone();
         self.world.on(at.clone(), move |model| {
-            if let Some(happened) = happened
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .get_mut(index)
+            if let Some(happened) =
+                happened.lock().unwrap_or_else(PoisonError::into_inner).get_mut(index)
             {
                 *happened = true;
             }
@@ -150,11 +145,9 @@ impl<'a> SimulatedOperator<'a> {
         let kills = self.schedule.faults.iter().enumerate();
         let mut kills: Vec<_> = kills
             .filter_map(|(index, fault)| match fault {
-                ScheduledFault::Kill { record, written } => Some(Kill {
-                    record: *record,
-                    index,
-                    written: *written,
-                }),
+                ScheduledFault::Kill { record, written } => {
+                    Some(Kill { record: *record, index, written: *written })
+                }
                 _ => None,
             })
             .collect();
@@ -176,8 +169,7 @@ impl<'a> SimulatedOperator<'a> {
             let end = match ended {
                 Ok(finished) => {
                     let end = finished.end.clone();
-                    self.transcript
-                        .add(format!("the run ended: {}", describe_end(&end)));
+                    self.transcript.add(format!("the run ended: {}", describe_end(&end)));
                     if self.is_finished(&finished, &mut operator_state) {
                         return (ScheduleEnd::Run(end), attempt);
                     }
@@ -216,17 +208,12 @@ impl<'a> SimulatedOperator<'a> {
         if records.is_empty() {
             return execute(world, ledger, (*self.start.plan).clone(), options).await;
         }
-        let again = if operator_state.repeats_unknown() {
-            " --repeat-unknown"
-        } else {
-            ""
-        };
+        let again = if operator_state.repeats_unknown() { " --repeat-unknown" } else { "" };
         if operator_state.undo {
             self.transcript.add("the operator types `runbook rollback`");
             rollback(world, ledger, &records, options).await
         } else {
-            self.transcript
-                .add(format!("the operator types `runbook resume{again}`"));
+            self.transcript.add(format!("the operator types `runbook resume{again}`"));
             resume(world, ledger, &records, options).await
         }
     }
@@ -267,10 +254,9 @@ impl<'a> SimulatedOperator<'a> {
         }
         let records = self.journal.records();
         self.transcript.add(match last_started_step(&records) {
-            Some(number) => format!(
-                "`runbook` is killed in {}",
-                describe_step(number, &self.start.plan)
-            ),
+            Some(number) => {
+                format!("`runbook` is killed in {}", describe_step(number, &self.start.plan))
+            }
             None => format!("`runbook` is killed after record {}", records.len()),
         });
     }
@@ -292,11 +278,7 @@ impl<'a> SimulatedOperator<'a> {
         } else {
             Vec::new()
         };
-        let mut happened = self
-            .happened
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let mut happened = self.happened.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let injected = self.world.triggered_faults();
         for (happened, fault) in happened.iter_mut().zip(&self.schedule.faults) {
             if let ScheduledFault::Order { order, fault } = fault {
@@ -309,10 +291,7 @@ impl<'a> SimulatedOperator<'a> {
             state,
             confirmed: records.iter().any(confirmed),
             model,
-            client_writes: client_writes
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clone(),
+            client_writes: client_writes.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             happened,
             transcript: self.transcript.lines(),
             resumes,
@@ -343,10 +322,7 @@ impl<'a> SimulatedOperator<'a> {
 
 /// Whether the run has ended and won't be resumed.
 fn is_final(state: &RunState) -> bool {
-    !matches!(
-        state.ended,
-        None | Some(RunEnd::Unknown { .. } | RunEnd::Stuck { .. })
-    )
+    !matches!(state.ended, None | Some(RunEnd::Unknown { .. } | RunEnd::Stuck { .. }))
 }
 
 /// How the operator continues, depending on how the run went so far.
@@ -363,12 +339,7 @@ struct OperatorState {
 
 impl Default for OperatorState {
     fn default() -> Self {
-        Self {
-            pauses: 0,
-            unchanged_ends: 0,
-            undo: false,
-            can_undo: true,
-        }
+        Self { pauses: 0, unchanged_ends: 0, undo: false, can_undo: true }
     }
 }
 
@@ -390,10 +361,7 @@ fn apply_host_fault(world: &SimWorld, model: &mut Model, host: &HostName, fault:
             model.power_off(host);
             model.power_on(host);
         }
-        HostFault::Partition {
-            from_control,
-            back_ms,
-        } => {
+        HostFault::Partition { from_control, back_ms } => {
             model.disconnect(host, *from_control);
             schedule_change(world, *back_ms, host, Model::reconnect);
         }

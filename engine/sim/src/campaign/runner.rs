@@ -98,11 +98,8 @@ impl Campaign {
     /// Runs each start once without faults, to learn where faults can happen. A start whose run
     /// ends before it changes anything is excluded.
     pub fn new(starts: Vec<Start>) -> Self {
-        let mut campaign = Self {
-            starts: Vec::new(),
-            without_faults: Vec::new(),
-            excluded: Vec::new(),
-        };
+        let mut campaign =
+            Self { starts: Vec::new(), without_faults: Vec::new(), excluded: Vec::new() };
         for start in starts {
             let schedule = no_faults(campaign.starts.len());
             let result = run_schedule(&start, &schedule);
@@ -146,30 +143,20 @@ impl Campaign {
             Some((_, targets)) => targets.draw_faults(&mut rng),
             None => Vec::new(),
         };
-        Schedule {
-            id,
-            start,
-            faults,
-            rolls_back: rng.chance(30),
-            gives_up: rng.chance(50),
-        }
+        Schedule { id, start, faults, rolls_back: rng.chance(30), gives_up: rng.chance(50) }
     }
 
     /// Ids of `count` schedules: first those without faults, then those of the seed.
     pub fn ids(&self, seed: u64, count: usize) -> Vec<u64> {
         let without_faults = self.starts.len().min(count) as u64;
         let drawn = count as u64 - without_faults;
-        (0..without_faults)
-            .chain((0..drawn).map(|index| schedule_id(seed, index)))
-            .collect()
+        (0..without_faults).chain((0..drawn).map(|index| schedule_id(seed, index))).collect()
     }
 
     /// Runs schedules in parallel.
     pub fn run(&self, ids: &[u64]) -> Report {
-        let outcomes: Vec<ScheduleOutcome> = ids
-            .par_iter()
-            .map(|id| self.outcome(self.schedule(*id)))
-            .collect();
+        let outcomes: Vec<ScheduleOutcome> =
+            ids.par_iter().map(|id| self.outcome(self.schedule(*id))).collect();
         let mut report = self.tally(&outcomes);
         let mut first: BTreeMap<SafetyRule, &ScheduleOutcome> = BTreeMap::new();
         for outcome in &outcomes {
@@ -205,11 +192,7 @@ impl Campaign {
             id: schedule.id,
             drawn: schedule.faults.len(),
             start: start.name.clone(),
-            faults: shrunk
-                .faults
-                .iter()
-                .map(|f| f.describe(&start.plan))
-                .collect(),
+            faults: shrunk.faults.iter().map(|f| f.describe(&start.plan)).collect(),
             transcript: result.transcript,
             breach: breaches.into_iter().find(|b| b.rule == rule)?,
             shrunk,
@@ -292,13 +275,7 @@ fn end_without_changes(result: &ScheduleRun) -> Option<String> {
 
 /// A schedule without faults.
 fn no_faults(start: usize) -> Schedule {
-    Schedule {
-        id: start as u64,
-        start,
-        faults: Vec::new(),
-        rolls_back: false,
-        gives_up: true,
-    }
+    Schedule { id: start as u64, start, faults: Vec::new(), rolls_back: false, gives_up: true }
 }
 
 /// How a run ended, in a few words.

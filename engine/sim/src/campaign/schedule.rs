@@ -42,29 +42,20 @@ pub(super) struct FaultTargets {
 
 impl FaultTargets {
     pub(super) fn new(plan: &Plan, hosts: Vec<HostName>) -> Self {
-        let mut targets = Self {
-            hosts,
-            members: plan.members.keys().cloned().collect(),
-            ..Self::default()
-        };
+        let mut targets =
+            Self { hosts, members: plan.members.keys().cloned().collect(), ..Self::default() };
         for step in plan.steps().filter(|s| s.skipped.is_none()) {
             for work in &step.work {
                 let unchanged = |a: &PlannedAction| matches!(a.change, Change::None { .. });
                 if work.actions.iter().all(unchanged) {
                     continue;
                 }
-                let order = OrderRef {
-                    host: work.host.clone(),
-                    step: step.number,
-                    undo: false,
-                };
+                let order = OrderRef { host: work.host.clone(), step: step.number, undo: false };
                 for action in &work.actions {
                     match &action.action {
-                        Action::Upload {
-                            dest,
-                            sha256: Some(_),
-                            ..
-                        } => targets.uploads.push((work.host.clone(), dest.clone())),
+                        Action::Upload { dest, sha256: Some(_), .. } => {
+                            targets.uploads.push((work.host.clone(), dest.clone()))
+                        }
                         Action::SaveSnapshot { dest, .. } => {
                             targets.saved_snapshots.push((order.clone(), dest.clone()));
                         }
@@ -109,15 +100,9 @@ impl FaultTargets {
             1 => Fault::LostBefore,
             2 => Fault::LostDuring,
             3 => Fault::LostAfter,
-            4 | 5 => Fault::Fails {
-                action: rng.below(actions),
-            },
-            6 | 7 => Fault::PowerOff {
-                action: rng.below(actions),
-            },
-            _ => Fault::Slow {
-                ms: 1_000 + rng.next() % 89_000,
-            },
+            4 | 5 => Fault::Fails { action: rng.below(actions) },
+            6 | 7 => Fault::PowerOff { action: rng.below(actions) },
+            _ => Fault::Slow { ms: 1_000 + rng.next() % 89_000 },
         };
         Some(ScheduledFault::Order { order, fault })
     }
@@ -135,11 +120,7 @@ impl FaultTargets {
             return Some(Trigger::MembersQueried(count as u64));
         }
         let (order, _) = self.pick_order(rng)?;
-        Some(if rng.chance(50) {
-            Trigger::OrderStarts(order)
-        } else {
-            Trigger::OrderEnds(order)
-        })
+        Some(if rng.chance(50) { Trigger::OrderStarts(order) } else { Trigger::OrderEnds(order) })
     }
 
     fn corruption(&self, rng: &mut Rng) -> Option<ScheduledFault> {
@@ -165,13 +146,8 @@ impl FaultTargets {
         let fault = match rng.below(10) {
             0..3 => HostFault::PowerLoss { back_ms },
             3 | 4 => HostFault::Restart,
-            5 | 6 => HostFault::Partition {
-                from_control: rng.chance(40),
-                back_ms,
-            },
-            7 => HostFault::SlowNetwork {
-                ms: 100 + rng.next() % 4_900,
-            },
+            5 | 6 => HostFault::Partition { from_control: rng.chance(40), back_ms },
+            7 => HostFault::SlowNetwork { ms: 100 + rng.next() % 4_900 },
             _ => HostFault::BecomesLeader,
         };
         let from = match fault {

@@ -8,7 +8,10 @@ use crate::faults::{Fault, OrderRef, Trigger};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScheduledFault {
     /// An order's connection, action or host fails.
-    Order { order: OrderRef, fault: Fault },
+    Order {
+        order: OrderRef,
+        fault: Fault,
+    },
     Host {
         at: Trigger,
         host: HostName,
@@ -117,17 +120,13 @@ impl HostFault {
     pub fn describe(&self, host: &HostName) -> String {
         match self {
             HostFault::PowerLoss { back_ms } => match back_ms {
-                Some(ms) => format!(
-                    "{host} loses power, and is back after {}",
-                    format_duration(*ms)
-                ),
+                Some(ms) => {
+                    format!("{host} loses power, and is back after {}", format_duration(*ms))
+                }
                 None => format!("{host} loses power"),
             },
             HostFault::Restart => format!("{host} restarts"),
-            HostFault::Partition {
-                from_control,
-                back_ms,
-            } => {
+            HostFault::Partition { from_control, back_ms } => {
                 let from = if *from_control {
                     "the other members and the control node"
                 } else {
@@ -141,10 +140,7 @@ impl HostFault {
                 }
             }
             HostFault::SlowNetwork { ms } => {
-                format!(
-                    "{host} becomes slow: every round trip takes {}",
-                    format_duration(*ms)
-                )
+                format!("{host} becomes slow: every round trip takes {}", format_duration(*ms))
             }
             HostFault::CorruptFile { path } => format!("{path} on {host} is corrupt"),
             HostFault::CorruptSnapshot { path } => format!("{path} on the control node is corrupt"),
@@ -163,11 +159,7 @@ pub(super) fn describe_step(number: usize, plan: &Plan) -> String {
 
 fn describe_order(order: &OrderRef, plan: &Plan) -> String {
     let undo = if order.undo { "undo of " } else { "" };
-    format!(
-        "{undo}{} on {}",
-        describe_step(order.step, plan),
-        order.host
-    )
+    format!("{undo}{} on {}", describe_step(order.step, plan), order.host)
 }
 
 fn describe_action(order: &OrderRef, index: usize, plan: &Plan) -> String {
@@ -188,9 +180,5 @@ fn describe_trigger(at: &Trigger, plan: &Plan) -> String {
 }
 
 fn format_duration(ms: u64) -> String {
-    if ms >= 10_000 {
-        format!("{} s", ms / 1000)
-    } else {
-        format!("{ms} ms")
-    }
+    if ms >= 10_000 { format!("{} s", ms / 1000) } else { format!("{ms} ms") }
 }

@@ -14,10 +14,7 @@ pub(super) fn shrink(schedule: &Schedule, breaks: impl Fn(&Schedule) -> bool) ->
     let mut remaining = MAX_RUNS;
     loop {
         let mut shorter = None;
-        for candidate in with_fewer_faults(&shortest)
-            .into_iter()
-            .chain(simplified(&shortest))
-        {
+        for candidate in with_fewer_faults(&shortest).into_iter().chain(simplified(&shortest)) {
             if remaining == 0 {
                 return shortest;
             }
@@ -49,16 +46,10 @@ fn with_fewer_faults(schedule: &Schedule) -> Vec<Schedule> {
 fn simplified(schedule: &Schedule) -> Vec<Schedule> {
     let mut all = Vec::new();
     if schedule.rolls_back {
-        all.push(Schedule {
-            rolls_back: false,
-            ..schedule.clone()
-        });
+        all.push(Schedule { rolls_back: false, ..schedule.clone() });
     }
     if !schedule.gives_up {
-        all.push(Schedule {
-            gives_up: true,
-            ..schedule.clone()
-        });
+        all.push(Schedule { gives_up: true, ..schedule.clone() });
     }
     for (index, scheduled) in schedule.faults.iter().enumerate() {
         for simpler in simpler_faults(scheduled) {
@@ -73,10 +64,7 @@ fn simplified(schedule: &Schedule) -> Vec<Schedule> {
 fn simpler_faults(scheduled: &ScheduledFault) -> Vec<ScheduledFault> {
     match scheduled {
         ScheduledFault::Order { order, fault } => {
-            let with = |fault| ScheduledFault::Order {
-                order: order.clone(),
-                fault,
-            };
+            let with = |fault| ScheduledFault::Order { order: order.clone(), fault };
             match fault {
                 Fault::PowerOff { action } => vec![with(Fault::Fails { action: *action })],
                 Fault::LostBefore | Fault::LostDuring => vec![with(Fault::LostAfter)],
@@ -85,31 +73,18 @@ fn simpler_faults(scheduled: &ScheduledFault) -> Vec<ScheduledFault> {
             }
         }
         ScheduledFault::Host { at, host, fault } => {
-            let with = |fault| ScheduledFault::Host {
-                at: at.clone(),
-                host: host.clone(),
-                fault,
-            };
+            let with = |fault| ScheduledFault::Host { at: at.clone(), host: host.clone(), fault };
             match fault {
-                HostFault::PowerLoss { back_ms: Some(_) } => vec![
-                    with(HostFault::Restart),
-                    with(HostFault::PowerLoss { back_ms: None }),
-                ],
+                HostFault::PowerLoss { back_ms: Some(_) } => {
+                    vec![with(HostFault::Restart), with(HostFault::PowerLoss { back_ms: None })]
+                }
                 HostFault::PowerLoss { back_ms: None } => vec![with(HostFault::Restart)],
-                HostFault::Partition {
-                    from_control,
-                    back_ms: Some(_),
-                } => vec![with(HostFault::Partition {
-                    from_control: *from_control,
-                    back_ms: None,
-                })],
-                HostFault::Partition {
-                    from_control: true,
-                    back_ms: None,
-                } => vec![with(HostFault::Partition {
-                    from_control: false,
-                    back_ms: None,
-                })],
+                HostFault::Partition { from_control, back_ms: Some(_) } => {
+                    vec![with(HostFault::Partition { from_control: *from_control, back_ms: None })]
+                }
+                HostFault::Partition { from_control: true, back_ms: None } => {
+                    vec![with(HostFault::Partition { from_control: false, back_ms: None })]
+                }
                 _ => Vec::new(),
             }
         }

@@ -16,11 +16,7 @@ use crate::model::{DataDir, HostImage, Model};
 pub fn differences(before: &Model, after: &Model, disturbed: &BTreeSet<HostName>) -> Vec<String> {
     let ignore_none = |_: &str| false;
     let mut differences = Vec::new();
-    let new_users = |name: &HostName| {
-        after.hosts[name]
-            .users
-            .difference(&before.hosts[name].users)
-    };
+    let new_users = |name: &HostName| after.hosts[name].users.difference(&before.hosts[name].users);
     let (images_before, images_after) = (before.image(), after.image());
     for (name, before) in &images_before {
         let Some(after) = images_after.get(name) else {
@@ -37,11 +33,7 @@ pub fn differences(before: &Model, after: &Model, disturbed: &BTreeSet<HostName>
         differences.extend(found.into_iter().map(|what| format!("{name}: {what}")));
     }
     let control = changed_paths(&before.control, &after.control, &ignore_none);
-    differences.extend(
-        control
-            .into_iter()
-            .map(|what| format!("the control node: {what}")),
-    );
+    differences.extend(control.into_iter().map(|what| format!("the control node: {what}")));
     differences
 }
 
@@ -58,8 +50,7 @@ fn changed_data(before: &HostImage, after: &HostImage) -> Vec<String> {
     let is_backup = |path: &str| {
         let mut dirs = before.data.keys();
         dirs.any(|dir| {
-            path.strip_prefix(dir.as_str())
-                .is_some_and(|suffix| suffix.starts_with('.'))
+            path.strip_prefix(dir.as_str()).is_some_and(|suffix| suffix.starts_with('.'))
         })
     };
     let paths: BTreeSet<_> = before.data.keys().chain(after.data.keys()).collect();

@@ -53,10 +53,7 @@ impl Model {
 
     /// Before a run: gives every member a key, whether it runs or not.
     pub fn set_key(&mut self, key: &str, value: &str) {
-        let dirs = self
-            .hosts
-            .values_mut()
-            .flat_map(|host| host.data.values_mut());
+        let dirs = self.hosts.values_mut().flat_map(|host| host.data.values_mut());
         for member in dirs.filter_map(|dir| dir.member.as_mut()) {
             member.store.put(key, value);
         }
@@ -89,11 +86,7 @@ impl Model {
         &mut self,
         name: &HostName,
     ) -> impl Iterator<Item = &mut crate::cluster::MemberData> {
-        let dirs = self
-            .hosts
-            .get_mut(name)
-            .into_iter()
-            .flat_map(|host| host.data.values_mut());
+        let dirs = self.hosts.get_mut(name).into_iter().flat_map(|host| host.data.values_mut());
         dirs.filter_map(|dir| dir.member.as_mut())
     }
 
@@ -105,9 +98,6 @@ impl Model {
 
     fn units_of(&self, name: &HostName, filter: fn(&crate::model::Service) -> bool) -> Vec<String> {
         let services = self.hosts.get(name).into_iter().flat_map(|h| &h.services);
-        services
-            .filter(|(_, service)| filter(service))
-            .map(|(unit, _)| unit.clone())
-            .collect()
+        services.filter(|(_, service)| filter(service)).map(|(unit, _)| unit.clone()).collect()
     }
 }

@@ -39,11 +39,7 @@ pub enum ScenarioEvent {
         at: Option<StepTrigger>,
     },
     /// A fault is injected into an order.
-    OrderFault {
-        host: HostName,
-        step: usize,
-        fault: Fault,
-    },
+    OrderFault { host: HostName, step: usize, fault: Fault },
     /// The process of the run is killed.
     Kill(StepTrigger),
     /// The operator resumes an interrupted run.
@@ -93,10 +89,7 @@ pub async fn play(world: &SimWorld, plan: &Plan, events: &[ScenarioEvent]) -> Sc
     let player = Arc::new(Player {
         world: world.clone(),
         events: events.to_vec(),
-        state: Mutex::new(PlayerState {
-            waiting: Vec::new(),
-            happened: vec![false; events.len()],
-        }),
+        state: Mutex::new(PlayerState { waiting: Vec::new(), happened: vec![false; events.len()] }),
     });
     let journal = MemoryJournal::new();
     let mut next = attempt_end(events, 0);
@@ -133,11 +126,7 @@ pub async fn play(world: &SimWorld, plan: &Plan, events: &[ScenarioEvent]) -> Sc
             *happened |= injected.contains(&fault);
         }
     }
-    ScenarioResult {
-        end,
-        records: journal.records(),
-        happened,
-    }
+    ScenarioResult { end, records: journal.records(), happened }
 }
 
 fn starts_attempt(event: &ScenarioEvent) -> bool {
@@ -154,9 +143,7 @@ fn attempt_end(events: &[ScenarioEvent], from: usize) -> usize {
                 ScenarioEvent::HostsChange { at: None, .. } | ScenarioEvent::Put { at: None, .. }
             )
     };
-    (from..events.len())
-        .find(|index| is_after_stop(&events[*index]))
-        .unwrap_or(events.len())
+    (from..events.len()).find(|index| is_after_stop(&events[*index])).unwrap_or(events.len())
 }
 
 /// The fault of an event that affects an order, and that order.
@@ -169,25 +156,14 @@ fn order_fault(event: &ScenarioEvent) -> Option<(OrderRef, Fault)> {
         ScenarioEvent::HostsChange {
             hosts,
             event: HostEvent::PowerLoss,
-            at:
-                Some(StepTrigger {
-                    timing: Timing::During,
-                    step,
-                }),
-        } => Some((
-            order_ref(hosts.first()?, *step),
-            Fault::PowerOff { action: 0 },
-        )),
+            at: Some(StepTrigger { timing: Timing::During, step }),
+        } => Some((order_ref(hosts.first()?, *step), Fault::PowerOff { action: 0 })),
         _ => None,
     }
 }
 
 fn order_ref(host: &HostName, step: usize) -> OrderRef {
-    OrderRef {
-        host: host.clone(),
-        step,
-        undo: false,
-    }
+    OrderRef { host: host.clone(), step, undo: false }
 }
 
 struct Player {
@@ -225,11 +201,9 @@ impl Player {
                         self.world.inject(order, fault);
                     }
                 }
-                ScenarioEvent::HostsChange {
-                    hosts,
-                    event,
-                    at: Some(trigger),
-                } if trigger.timing == Timing::During => {
+                ScenarioEvent::HostsChange { hosts, event, at: Some(trigger) }
+                    if trigger.timing == Timing::During =>
+                {
                     for host in hosts {
                         self.arm_host_event(index, host, *event, trigger.step);
                     }
@@ -376,9 +350,7 @@ impl Ledger for TriggeringJournal {
 fn step_trigger(event: &Event) -> Option<StepTrigger> {
     let (timing, step) = match event {
         Event::StepStarted { step } => (Timing::Before, *step),
-        Event::WorkIntended {
-            step, undo: false, ..
-        } => (Timing::During, *step),
+        Event::WorkIntended { step, undo: false, .. } => (Timing::During, *step),
         Event::StepEnded { step, .. } => (Timing::After, *step),
         _ => return None,
     };

@@ -18,19 +18,15 @@ fn a_restore_replaces_the_cluster_and_keeps_the_old_data() {
         let before = cluster(3);
         let world = SimWorld::new(before.clone());
         let journal = MemoryJournal::new();
-        let done = run_plan(&world, &journal, &restore_plan(&specs, &before))
-            .await
-            .unwrap();
+        let done = run_plan(&world, &journal, &restore_plan(&specs, &before)).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         let after = world.model();
         assert_nothing_twice(&after);
         assert_no_locks(&after);
         assert_eq!(after.second_clusters, Vec::<String>::new());
         for name in specs.keys() {
-            let (old, new) = (
-                before.running_member(name).unwrap(),
-                after.running_member(name).unwrap(),
-            );
+            let (old, new) =
+                (before.running_member(name).unwrap(), after.running_member(name).unwrap());
             assert_ne!(old.cluster_id, new.cluster_id);
             assert_eq!(new.store.keys["colour"], "green");
             assert_eq!(new.store.revision, 1_002);
@@ -38,12 +34,7 @@ fn a_restore_replaces_the_cluster_and_keeps_the_old_data() {
             assert_eq!(aside.member.as_ref(), Some(old));
         }
         // Followers stop before the leader.
-        let stops: Vec<_> = after
-            .log
-            .iter()
-            .filter(|e| e.step == 3)
-            .map(|e| &e.host)
-            .collect();
+        let stops: Vec<_> = after.log.iter().filter(|e| e.step == 3).map(|e| &e.host).collect();
         assert_eq!(stops[2], &before.leaders.values().next().unwrap().clone());
         assert_eq!(RunState::fold(&journal.records()), done.state);
         let mut hosts = done.state.steps.values().flat_map(|s| s.hosts.values());
@@ -56,16 +47,11 @@ fn a_bootstrap_forms_one_cluster() {
     run(async {
         let specs = specs(3);
         let world = SimWorld::new(Model::bare(&specs));
-        let done = run_plan(&world, &MemoryJournal::new(), &deploy_plan(&specs))
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &deploy_plan(&specs)).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         let after = world.model();
         assert_eq!(after.leaders.len(), 1);
-        assert_eq!(
-            done.state.quorum.map(|q| (q.voters, q.healthy)),
-            Some((3, 3))
-        );
+        assert_eq!(done.state.quorum.map(|q| (q.voters, q.healthy)), Some((3, 3)));
         let hosts = specs.keys();
         assert!(hosts.into_iter().all(|h| after.running_member(h).is_some()));
     });
@@ -78,22 +64,15 @@ fn sends_no_actions_that_change_nothing() {
         let before = cluster(3);
         let world = SimWorld::new(before.clone());
         let mut plan = restart_plan(&specs, runbook_model::plan::Strategy::Parallel);
-        let PlanItem::Step(step) = &mut plan.items[0] else {
-            unreachable!()
-        };
+        let PlanItem::Step(step) = &mut plan.items[0] else { unreachable!() };
         for action in step.work.iter_mut().flat_map(|w| &mut w.actions) {
-            action.change = Change::None {
-                found: "running".to_owned(),
-            };
+            action.change = Change::None { found: "running".to_owned() };
         }
         let journal = MemoryJournal::new();
         let done = run_plan(&world, &journal, &plan).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: false });
         assert!(world.model().log.is_empty());
-        let unchanged = Event::StepEnded {
-            step: 1,
-            end: StepEnd::Unchanged,
-        };
+        let unchanged = Event::StepEnded { step: 1, end: StepEnd::Unchanged };
         assert!(journal.records().iter().any(|r| r.event == unchanged));
         assert_eq!(world.model().image(), before.image());
     });
@@ -108,13 +87,8 @@ fn an_invalid_snapshot_stops_the_run_before_any_change() {
         before.control.get_mut(SNAPSHOT).unwrap().refused =
             vec!["the trailing SHA-256 differs".to_owned()];
         let world = SimWorld::new(before.clone());
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
-        let RunEnd::Refused {
-            reason: StopReason::Failure(reason),
-        } = done.end
-        else {
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
+        let RunEnd::Refused { reason: StopReason::Failure(reason) } = done.end else {
             panic!("{:?}", done.end)
         };
         assert_eq!(
@@ -135,12 +109,9 @@ fn an_override_is_recorded() {
             ignores_unlisted: false,
             members: members(&specs),
         };
-        plan.requires
-            .push(guard("quorum-lost(members)", lost, None));
+        plan.requires.push(guard("quorum-lost(members)", lost, None));
         let world = SimWorld::new(before);
-        let refused = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let refused = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(refused.end.exit_code(), 3, "{:?}", refused.end);
         plan.requires[2].overridden = Some("drill".to_owned());
         let journal = MemoryJournal::new();
@@ -161,15 +132,8 @@ fn undoes_everything_if_the_operator_does_not_confirm() {
         options.confirm = Arc::new(|_| false);
         let plan = restore_plan(&specs, &before);
         let journal = Box::new(MemoryJournal::new());
-        let done = execute(Arc::new(world.clone()), journal, plan, options)
-            .await
-            .unwrap();
-        assert_eq!(
-            done.end.exit_code(),
-            5,
-            "the pushed snapshot is taken back: {:?}",
-            done.end
-        );
+        let done = execute(Arc::new(world.clone()), journal, plan, options).await.unwrap();
+        assert_eq!(done.end.exit_code(), 5, "the pushed snapshot is taken back: {:?}", done.end);
         assert_unchanged(&world.model(), &before);
     });
 }
@@ -183,18 +147,11 @@ fn stops_if_a_condition_is_not_met_in_time() {
         let world = SimWorld::new(before);
         let mut plan = restart_plan(&specs, runbook_model::plan::Strategy::Rolling { batch: 1 });
         plan.on_failure = OnFailure::Pause;
-        let PlanItem::Step(step) = &mut plan.items[0] else {
-            unreachable!()
-        };
+        let PlanItem::Step(step) = &mut plan.items[0] else { unreachable!() };
         step.work.truncate(1);
         let started = tokio::time::Instant::now();
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
-        let RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        } = done.end
-        else {
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
+        let RunEnd::Failed { reason: StopReason::Failure(reason) } = done.end else {
             panic!("{:?}", done.end)
         };
         assert!(
@@ -214,9 +171,7 @@ fn reports_live_events_in_order() {
         let mut setup = run_setup();
         let ledger = Box::new(MemoryJournal::new());
         let plan = deploy_plan(&specs);
-        execute(Arc::new(world), ledger, plan, setup.options)
-            .await
-            .unwrap();
+        execute(Arc::new(world), ledger, plan, setup.options).await.unwrap();
         let mut seen = Vec::new();
         while let Some((_, event)) = setup.events.recv().await {
             seen.push(match event {
@@ -259,11 +214,8 @@ fn a_converged_plan_changes_nothing() {
             ignores_unlisted: false,
             members: members(&specs),
         };
-        plan.requires
-            .push(guard("quorum-lost(members)", lost, None));
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        plan.requires.push(guard("quorum-lost(members)", lost, None));
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: false });
         assert_eq!(world.model().image(), before.image());
     });

@@ -113,10 +113,7 @@ fn each_host_is_drained_for_its_undo() {
 #[test]
 fn a_reboot_for_an_earlier_step_is_drained_too() {
     run(async {
-        let lines = format!(
-            "step \"Tune\" on group(etcd) {{ {TUNE} }}\n{}",
-            drain("reboot")
-        );
+        let lines = format!("step \"Tune\" on group(etcd) {{ {TUNE} }}\n{}", drain("reboot"));
         let mut trial = Trial::plan(&lines, "").await;
         assert_eq!(trial.start().await, RunEnd::Done { changed: true });
         trial.steps();
@@ -185,10 +182,9 @@ fn a_hook_that_has_cleaned_up_surrounds_the_undo() {
 fn the_restart_of_a_single_member_is_an_outage() {
     run(async {
         let lines = r#"run "configure.etcdrb" with set = ["snapshot-count=5000"]"#;
-        for (members, steps) in [
-            (1, "Pause, Change the settings, Resume"),
-            (3, "Change the settings"),
-        ] {
+        for (members, steps) in
+            [(1, "Pause, Change the settings, Resume"), (3, "Change the settings")]
+        {
             let mut trial = Trial::plan_for(members, lines, PAUSE).await;
             let asks = matches!(trial.plan.items[0], PlanItem::Confirm { .. });
             assert_eq!(asks, members == 1);

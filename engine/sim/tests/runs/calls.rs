@@ -110,10 +110,7 @@ fn a_foreseen_stop_past_the_point_of_no_return_refuses() {
     // Neither a wait for what the plan does, nor one before the cause, can change the result.
     let wait = "ensure any-serving(members) within 1m";
     assert_refused(&stopping(point, wait, ""), "all-serving");
-    assert_refused(
-        &stopping(&format!("{CHANGE}\n{point}"), "", ""),
-        "all-serving",
-    );
+    assert_refused(&stopping(&format!("{CHANGE}\n{point}"), "", ""), "all-serving");
     // The same guard holds at the start.
     let early = format!("require all-serving(members)\n{point}");
     assert_refused(&stopping(&early, "", ""), "all-serving");
@@ -129,26 +126,12 @@ fn a_pause_on_purpose_only_warns() {
         ("confirm \"Started?\"", ""),
         ("ensure all-serving(members) within 1h", ""),
         (r#"step "Own" on here { shell "./start" leaves etcd }"#, ""),
-        (
-            r#"step "Own" on members { shell "./start" leaves etcd }"#,
-            "",
-        ),
-        (
-            r#"step "Own" on here { shell "sleep 60" changes nothing }"#,
-            "",
-        ),
+        (r#"step "Own" on members { shell "./start" leaves etcd }"#, ""),
+        (r#"step "Own" on here { shell "sleep 60" changes nothing }"#, ""),
     ] {
-        let plan = plan(&stopping(
-            "irreversible confirm \"Sure?\"",
-            between,
-            otherwise,
-        ))
-        .unwrap();
+        let plan = plan(&stopping("irreversible confirm \"Sure?\"", between, otherwise)).unwrap();
         let mut warnings = plan.warnings.iter();
-        assert!(
-            warnings.any(|w| w.contains("expected to stop")),
-            "{between}"
-        );
+        assert!(warnings.any(|w| w.contains("expected to stop")), "{between}");
         assert!(!plan.forecast.is_certain_to_stop);
     }
 }
@@ -183,44 +166,17 @@ fn the_numbers_of_a_step_are_evaluated() {
     let step = plan.steps().next().unwrap();
     assert_eq!(step.strategy, Strategy::Rolling { batch: 2 });
     assert_eq!(step.on_unreachable, OnUnreachable::Wait { limit_ms: 6_000 });
-    assert_eq!(
-        (step.timeout_ms, step.retries, step.retry_pause_ms),
-        (4_000, 3, 2_000)
-    );
+    assert_eq!((step.timeout_ms, step.retries, step.retry_pause_ms), (4_000, 3, 2_000));
     assert_refused(&lines(0), "a count from 1");
 }
 
 #[test]
 fn computed_arguments_plan_like_constants() {
     for (start, name, parameter, constant, computed) in [
-        (
-            Start::TwoDown,
-            "restore",
-            "snapshot",
-            "\"backup.db\"",
-            "\"{half}up.db\"",
-        ),
-        (
-            Start::Healthy,
-            "upgrade",
-            "version",
-            "\"3.7.4\"",
-            "\"3.7.{count + 1}\"",
-        ),
-        (
-            Start::Healthy,
-            "replace",
-            "member",
-            "\"etcd3\"",
-            "\"etcd{count}\"",
-        ),
-        (
-            Start::Healthy,
-            "scale-down",
-            "member",
-            "[\"etcd3\"]",
-            "hosts(\"etcd{count}\")",
-        ),
+        (Start::TwoDown, "restore", "snapshot", "\"backup.db\"", "\"{half}up.db\""),
+        (Start::Healthy, "upgrade", "version", "\"3.7.4\"", "\"3.7.{count + 1}\""),
+        (Start::Healthy, "replace", "member", "\"etcd3\"", "\"etcd{count}\""),
+        (Start::Healthy, "scale-down", "member", "[\"etcd3\"]", "hosts(\"etcd{count}\")"),
     ] {
         let actions = |value: &str| -> Vec<Action> {
             let lines = format!(
@@ -236,10 +192,7 @@ fn computed_arguments_plan_like_constants() {
     assert_refused(&bad(version), "`v.9`");
     let member = r#""replace.etcdrb" with member = "etcd{count}""#;
     assert_refused(&bad(member), "etcd9");
-    assert_refused(
-        r#"run "replace.etcdrb" with member = group(etcd)"#,
-        "takes one",
-    );
+    assert_refused(r#"run "replace.etcdrb" with member = group(etcd)"#, "takes one");
 }
 
 #[test]
@@ -292,11 +245,7 @@ fn reimage(lines: &str, effect: fn(&mut SimHost)) -> (RunEnd, Model) {
         let plan = plan_in(&world, Start::Healthy, lines, "").await.unwrap();
         let steps = plan.steps().filter(|step| step.title == "Reimage");
         for (step, number) in steps.zip(1..) {
-            let order = OrderRef {
-                host: HostName::here(),
-                step: step.number,
-                undo: false,
-            };
+            let order = OrderRef { host: HostName::here(), step: step.number, undo: false };
             world.on(Trigger::OrderEnds(order), move |model| {
                 effect(model.hosts.get_mut(&host(number)).unwrap());
             });
@@ -332,10 +281,7 @@ fn a_lock_that_was_removed_or_taken_stays_lost() {
     let lock_by_other = |host: &mut SimHost| {
         let mut locks = host.locks.clone();
         for lock in locks.values_mut() {
-            *lock = LockFacts {
-                run: "other".to_owned(),
-                ..lock.clone()
-            };
+            *lock = LockFacts { run: "other".to_owned(), ..lock.clone() };
         }
         reinstall(host);
         host.locks = locks;

@@ -13,11 +13,7 @@ use super::plans::*;
 use super::restore::restore_plan;
 
 fn start(name: &str, model: Model, plan: Plan) -> Start {
-    Start {
-        name: name.to_owned(),
-        model,
-        plan: Arc::new(plan),
-    }
+    Start { name: name.to_owned(), model, plan: Arc::new(plan) }
 }
 
 /// A restore like the shipped one: stopped members don't start at boot, and the start of the new
@@ -32,11 +28,8 @@ fn safe_restore(before: &Model) -> Plan {
             _ => {}
         }
     }
-    let at = plan
-        .items
-        .iter()
-        .position(|i| matches!(i, PlanItem::Step(s) if s.number == 6))
-        .unwrap();
+    let at =
+        plan.items.iter().position(|i| matches!(i, PlanItem::Step(s) if s.number == 6)).unwrap();
     let prompt = "a new cluster starts".to_owned();
     plan.items.insert(at, PlanItem::Irreversible { prompt });
     plan
@@ -71,8 +64,7 @@ fn set_enabled(step: &mut PlanStep, enabled_after: bool) {
 fn unsafe_restore() -> Campaign {
     let before = cluster(3);
     let mut plan = restore_plan(&specs(3), &before);
-    plan.items
-        .sort_by_key(|item| matches!(item, PlanItem::Confirm { .. }));
+    plan.items.sort_by_key(|item| matches!(item, PlanItem::Confirm { .. }));
     Campaign::new(vec![start("a healthy cluster", before, plan)])
 }
 
@@ -82,21 +74,11 @@ fn on_threads(campaign: &Campaign, ids: &[u64], threads: usize) -> Report {
 }
 
 fn order(number: usize, step: usize) -> OrderRef {
-    OrderRef {
-        host: host(number),
-        step,
-        undo: false,
-    }
+    OrderRef { host: host(number), step, undo: false }
 }
 
 fn schedule(faults: Vec<ScheduledFault>) -> Schedule {
-    Schedule {
-        id: 77,
-        start: 0,
-        faults,
-        rolls_back: false,
-        gives_up: true,
-    }
+    Schedule { id: 77, start: 0, faults, rolls_back: false, gives_up: true }
 }
 
 fn broken_rules(campaign: &Campaign, faults: Vec<ScheduledFault>) -> Vec<SafetyRule> {
@@ -105,11 +87,7 @@ fn broken_rules(campaign: &Campaign, faults: Vec<ScheduledFault>) -> Vec<SafetyR
 }
 
 fn off(number: usize, at: Trigger) -> ScheduledFault {
-    ScheduledFault::Host {
-        at,
-        host: host(number),
-        fault: HostFault::PowerLoss { back_ms: None },
-    }
+    ScheduledFault::Host { at, host: host(number), fault: HostFault::PowerLoss { back_ms: None } }
 }
 
 #[runbook_test::needs(time)]
@@ -143,10 +121,7 @@ fn good_plans_break_no_rule() {
     }
     assert!(report.resumes > 50 && report.writes > 500, "{report:?}");
     let ends = |index: usize| &report.starts[index].ends;
-    assert!(
-        ends(0)["done"] > 0 && ends(0)["rolled back"] > 0,
-        "{report:?}"
-    );
+    assert!(ends(0)["done"] > 0 && ends(0)["rolled back"] > 0, "{report:?}");
 }
 
 #[runbook_test::needs(time)]
@@ -170,11 +145,7 @@ fn a_counterexample_can_be_repeated_by_its_id() {
     for counterexample in &report.counterexamples {
         let again = unsafe_restore().run(&[counterexample.id]);
         assert_eq!(again.failed, 1);
-        assert!(
-            again.counterexamples.contains(counterexample),
-            "{:?}",
-            again.counterexamples
-        );
+        assert!(again.counterexamples.contains(counterexample), "{:?}", again.counterexamples);
     }
 }
 
@@ -192,14 +163,9 @@ fn a_restore_without_a_point_of_no_return_is_not_undone_over_new_writes() {
 #[test]
 fn shrinks_a_schedule_to_the_fault_that_matters() {
     let campaign = unsafe_restore();
-    let needle = ScheduledFault::Order {
-        order: order(3, 7),
-        fault: Fault::Fails { action: 0 },
-    };
-    let irrelevant = |number, step, fault| ScheduledFault::Order {
-        order: order(number, step),
-        fault,
-    };
+    let needle = ScheduledFault::Order { order: order(3, 7), fault: Fault::Fails { action: 0 } };
+    let irrelevant =
+        |number, step, fault| ScheduledFault::Order { order: order(number, step), fault };
     let haystack = schedule(vec![
         irrelevant(1, 1, Fault::LostAfter),
         irrelevant(2, 4, Fault::LostDuring),
@@ -209,33 +175,18 @@ fn shrinks_a_schedule_to_the_fault_that_matters() {
             host: host(2),
             fault: HostFault::SlowNetwork { ms: 300 },
         },
-        ScheduledFault::Kill {
-            record: 12,
-            written: true,
-        },
+        ScheduledFault::Kill { record: 12, written: true },
     ]);
-    let without: Vec<_> = haystack
-        .faults
-        .iter()
-        .filter(|s| **s != needle)
-        .cloned()
-        .collect();
+    let without: Vec<_> = haystack.faults.iter().filter(|s| **s != needle).cloned().collect();
     assert_eq!(broken_rules(&campaign, without), []);
-    let counterexample = campaign
-        .counterexample(SafetyRule::Writes, &haystack)
-        .unwrap();
+    let counterexample = campaign.counterexample(SafetyRule::Writes, &haystack).unwrap();
     assert_eq!(counterexample.shrunk.faults, [needle]);
     assert_eq!(counterexample.id, 77);
     assert_eq!(
         counterexample.faults[0],
         "step 7 \"Remove the pushed snapshot\" on etcd3: `RemoveUpload { path:` fails"
     );
-    assert!(
-        counterexample
-            .breach
-            .observed
-            .contains("was acknowledged for client/")
-    );
+    assert!(counterexample.breach.observed.contains("was acknowledged for client/"));
 }
 
 #[test]
@@ -264,15 +215,8 @@ fn a_run_is_responsible_for_faults_that_it_could_see() {
     let campaign = Campaign::new(vec![start("a healthy cluster", cluster(3), rolling)]);
     let late_fault = off(2, Trigger::OrderStarts(order(1, 1)));
     assert_eq!(broken_rules(&campaign, vec![late_fault]), []);
-    let both = vec![
-        off(2, Trigger::MembersQueried(1)),
-        off(3, Trigger::MembersQueried(1)),
-    ];
-    assert_eq!(
-        broken_rules(&campaign, both),
-        [],
-        "the run didn't cause the failure of two hosts"
-    );
+    let both = vec![off(2, Trigger::MembersQueried(1)), off(3, Trigger::MembersQueried(1))];
+    assert_eq!(broken_rules(&campaign, both), [], "the run didn't cause the failure of two hosts");
 
     // One member is down, but the plan doesn't check that.
     let mut one_down = cluster(3);
@@ -294,8 +238,7 @@ fn excludes_starts_from_which_the_run_is_refused() {
         ignores_unlisted: false,
         members: members(&specs(3)),
     };
-    plan.requires
-        .push(guard("quorum-lost(members)", lost, None));
+    plan.requires.push(guard("quorum-lost(members)", lost, None));
     let campaign = Campaign::new(vec![start("a healthy cluster", cluster(3), plan)]);
     assert!(campaign.is_empty());
     assert!(campaign.excluded()[0].reason.contains("quorum-lost"));

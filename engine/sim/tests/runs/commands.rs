@@ -27,17 +27,11 @@ pub const STORE: &str = "/backups";
 
 /// A runbook with these lines, and the hooks in these procedures.
 pub fn check_lines(lines: &str, hooks: &str, members: usize) -> Result<CheckedRunbook, String> {
-    let source = |name: &str, text| SourceText {
-        name: name.to_owned(),
-        text,
-    };
+    let source = |name: &str, text| SourceText { name: name.to_owned(), text };
     let own = format!("runbook own {{\nabout \"A test.\"\nedition 1\n{lines}\n}}\n");
     let hooks = (!hooks.is_empty()).then(|| source("site", format!("edition 1\n{hooks}")));
-    let site = runbook_dsl::Site {
-        hooks: hooks.as_slice(),
-        has_single_member: members == 1,
-        given: None,
-    };
+    let site =
+        runbook_dsl::Site { hooks: hooks.as_slice(), has_single_member: members == 1, given: None };
     match runbook_dsl::check_for_site(source("own", own), site, &Embedded) {
         Ok((checked, _)) => Ok(checked),
         Err(problems) => Err(join(&problems)),
@@ -53,10 +47,7 @@ impl Loader for Embedded {
     }
 
     fn import(&self, path: &str, from: &str) -> Result<SourceText, LoaderError> {
-        Ok(SourceText {
-            name: format!("{EMBEDDED}{path}"),
-            ..Playbooks.import(path, from)?
-        })
+        Ok(SourceText { name: format!("{EMBEDDED}{path}"), ..Playbooks.import(path, from)? })
     }
 }
 
@@ -114,12 +105,10 @@ impl<'a> Command<'a> {
             moves_peers: runbook_plan::moves_peers(self.checked),
             rounds: 0,
         };
-        plan_cluster(&request, &mut hosts)
-            .await
-            .map_err(|error| match error {
-                PlanningError::Request(errors) | PlanningError::Plan(errors, _) => errors,
-                PlanningError::Observer(never) => match never {},
-            })
+        plan_cluster(&request, &mut hosts).await.map_err(|error| match error {
+            PlanningError::Request(errors) | PlanningError::Plan(errors, _) => errors,
+            PlanningError::Observer(never) => match never {},
+        })
     }
 
     /// The plan, or why the run doesn't start.
@@ -185,10 +174,7 @@ struct ControlFiles(BTreeMap<String, ControlFile>);
 impl Files for ControlFiles {
     fn digest(&self, path: &str) -> Result<FileDigest, String> {
         let file = self.0.get(path).ok_or("No such file")?;
-        Ok(FileDigest {
-            size: file.size,
-            sha256: file.sha256.clone(),
-        })
+        Ok(FileDigest { size: file.size, sha256: file.sha256.clone() })
     }
 
     fn exists(&self, path: &str) -> bool {

@@ -113,32 +113,19 @@ impl Start {
 
     /// The inventory's line for the members' scheme, unless that is the default.
     pub fn scheme(self) -> &'static str {
-        if self == Self::WithoutTls {
-            "etcd_scheme=http\n"
-        } else {
-            ""
-        }
+        if self == Self::WithoutTls { "etcd_scheme=http\n" } else { "" }
     }
 
     /// The inventory leaves the scheme to the hosts, since a runbook changes it.
     pub fn build(self) -> (Inventory, Model) {
         let members = if self == Self::Fresh { 0 } else { 3 };
         let sha256 = "ab".repeat(32);
-        let specs = self
-            .installed()
-            .members_of("etcd", &Overrides::default())
-            .unwrap();
+        let specs = self.installed().members_of("etcd", &Overrides::default()).unwrap();
         let mut specs: BTreeMap<_, _> = specs.into_iter().map(|m| (m.host.clone(), m)).collect();
         let archive = |version| {
-            let file = ControlFile {
-                sha256: sha256.clone(),
-                size: 20_512,
-                ..ControlFile::default()
-            };
-            (
-                format!("/releases/etcd-v{version}-linux-amd64.tar.gz"),
-                file,
-            )
+            let file =
+                ControlFile { sha256: sha256.clone(), size: 20_512, ..ControlFile::default() };
+            (format!("/releases/etcd-v{version}-linux-amd64.tar.gz"), file)
         };
         let down = match self {
             Self::OneDown => vec![3],
@@ -166,10 +153,7 @@ impl Shipped {
     }
 
     fn run_line(&self) -> String {
-        let with = self
-            .with
-            .iter()
-            .map(|(name, value)| format!("{name} = {value}"));
+        let with = self.with.iter().map(|(name, value)| format!("{name} = {value}"));
         let with = with.collect::<Vec<_>>().join(", ");
         let word = if with.is_empty() { "" } else { "with" };
         format!("run \"{}.etcdrb\" {word} {with}\n", self.name)
@@ -186,11 +170,8 @@ impl Shipped {
 
     async fn exec(&self, inventory: &Inventory, world: &SimWorld, run: &str) -> Ending {
         let checked = check_shipped(self.name);
-        let command = Command {
-            arguments: self.arguments(),
-            run,
-            ..Command::new(&checked, inventory)
-        };
+        let command =
+            Command { arguments: self.arguments(), run, ..Command::new(&checked, inventory) };
         exec(&command, world).await
     }
 }
@@ -215,10 +196,7 @@ async fn exec(command: &Command<'_>, world: &SimWorld) -> Ending {
 }
 
 async fn exec_joint(checked: &CheckedRunbook, inventory: &Inventory, world: &SimWorld) -> Ending {
-    let command = Command {
-        run: RUN_IDS[2],
-        ..Command::new(checked, inventory)
-    };
+    let command = Command { run: RUN_IDS[2], ..Command::new(checked, inventory) };
     exec(&command, world).await
 }
 
@@ -236,9 +214,7 @@ fn state(model: &Model) -> BTreeSet<String> {
         }
         for (unit, service) in &host.services {
             let (running, enabled) = (service.running, service.enabled);
-            facts.insert(format!(
-                "{name}: {unit} runs: {running}, enabled: {enabled}"
-            ));
+            facts.insert(format!("{name}: {unit} runs: {running}, enabled: {enabled}"));
             if let Some(etcd) = service.etcd.as_ref().filter(|_| running) {
                 facts.insert(format!("{name}: etcd {} {}", etcd.version, etcd.client_url));
             }
@@ -255,19 +231,12 @@ fn state(model: &Model) -> BTreeSet<String> {
             facts.insert(format!("{name}: {:?}", model.auth.get(&data.cluster_id)));
         }
     }
-    let backups = model
-        .control
-        .iter()
-        .filter(|(path, _)| path.starts_with(STORE));
+    let backups = model.control.iter().filter(|(path, _)| path.starts_with(STORE));
     for (index, (_, file)) in backups.enumerate() {
         let keys = file.snapshot.as_ref().map(|store| &store.keys);
         facts.insert(format!("backup {index} has {keys:?}"));
     }
-    let without_ids = |fact: String| {
-        RUN_IDS
-            .iter()
-            .fold(fact, |fact, id| fact.replace(id, "RUN"))
-    };
+    let without_ids = |fact: String| RUN_IDS.iter().fold(fact, |fact, id| fact.replace(id, "RUN"));
     facts.into_iter().map(without_ids).collect()
 }
 
@@ -306,9 +275,7 @@ fn judge(first: &Shipped, second: &Shipped, start: Start) -> Judgment {
         (Ending::Done, Ending::Done) => {
             let only = |a: &BTreeSet<_>, b| a.difference(b).take(3).cloned().collect::<Vec<_>>();
             let (apart, together) = (only(&apart, &together), only(&together, &apart));
-            Judgment::Violated(format!(
-                "the commands leave {apart:?}, the file {together:?}"
-            ))
+            Judgment::Violated(format!("the commands leave {apart:?}, the file {together:?}"))
         }
         (Ending::Done, Ending::Refused(why)) => Judgment::Refused(why),
         (_, Ending::Refused(_)) => Judgment::RefusedLikeCommands,
@@ -322,9 +289,7 @@ fn judge(first: &Shipped, second: &Shipped, start: Start) -> Judgment {
 /// Each pair is tried where its first runbook has work to do, and where its second one has.
 fn judge_pair(first: &Shipped, second: &Shipped) -> Vec<(Start, Judgment)> {
     let starts = BTreeSet::from([first.start, second.start]).into_iter();
-    starts
-        .map(|start| (start, judge(first, second, start)))
-        .collect()
+    starts.map(|start| (start, judge(first, second, start))).collect()
 }
 
 #[test]
@@ -332,9 +297,7 @@ fn the_law_covers_every_shipped_runbook() {
     let files = std::fs::read_dir(root().join("playbooks")).unwrap();
     let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
     let names: BTreeSet<_> = names.filter(|name| name.ends_with(".etcdrb")).collect();
-    let covered = SHIPPED
-        .iter()
-        .map(|shipped| format!("{}.etcdrb", shipped.name));
+    let covered = SHIPPED.iter().map(|shipped| format!("{}.etcdrb", shipped.name));
     assert_eq!(names, covered.collect());
 }
 
@@ -349,11 +312,7 @@ fn any_two_shipped_runbooks_go_together_and_pause_if_they_disagree() {
         for (second, of_second) in &all {
             let lines = format!("{first}{second}");
             let checked = check_lines(&lines, "", 3).unwrap_or_else(|why| panic!("{lines}{why}"));
-            let expected = if of_first == of_second {
-                *of_first
-            } else {
-                OnFailure::Pause
-            };
+            let expected = if of_first == of_second { *of_first } else { OnFailure::Pause };
             assert_eq!(checked.on_failure(), expected, "{lines}");
         }
     }
@@ -379,24 +338,13 @@ fn a_later_runbook_sees_what_the_earlier_one_leaves() {
 fn exec_lines(lines: &str, start: Start, arguments: &[(&str, &str)]) -> (Ending, Model) {
     let (mut inventory, before) = start.build();
     // `-e` sets variables of the inventory, too.
-    let pairs = arguments
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"));
-    let names = arguments
-        .iter()
-        .map(|(name, _)| ((*name).to_owned(), false));
+    let pairs = arguments.iter().map(|(name, value)| format!("{name}={value}"));
+    let names = arguments.iter().map(|(name, _)| ((*name).to_owned(), false));
     let (pairs, names): (Vec<_>, _) = (pairs.collect(), names.collect());
-    inventory
-        .add_extra_vars(&pairs, Some(&names), &StdFiles::default())
-        .unwrap();
+    inventory.add_extra_vars(&pairs, Some(&names), &StdFiles::default()).unwrap();
     let checked = check_lines(&format!("{lines}\non failure {{ pause }}"), "", 3).unwrap();
-    let arguments = arguments
-        .iter()
-        .map(|(name, value)| ((*name).to_owned(), (*value).into()));
-    let command = Command {
-        arguments: arguments.collect(),
-        ..Command::new(&checked, &inventory)
-    };
+    let arguments = arguments.iter().map(|(name, value)| ((*name).to_owned(), (*value).into()));
+    let command = Command { arguments: arguments.collect(), ..Command::new(&checked, &inventory) };
     run(async {
         let world = SimWorld::new(before);
         (exec(&command, &world).await, world.model())
@@ -426,14 +374,7 @@ fn each_save_in_a_loop_is_a_backup_of_its_own() {
         }"#;
     let (ending, after) = exec_lines(lines, Start::Healthy, &[]);
     assert!(matches!(ending, Ending::Done), "{ending:?}");
-    assert_eq!(
-        after
-            .control
-            .keys()
-            .filter(|path| path.starts_with(STORE))
-            .count(),
-        3
-    );
+    assert_eq!(after.control.keys().filter(|path| path.starts_with(STORE)).count(), 3);
 }
 
 #[test]
@@ -452,10 +393,7 @@ fn a_backup_on_every_member_leads_to_a_loop_that_works() {
 
     let (ending, after) = exec_lines(&format!("{target}{fixed}"), Start::Healthy, &[]);
     assert!(matches!(ending, Ending::Done), "{ending:?}");
-    let saved = after
-        .control
-        .keys()
-        .filter(|path| path.contains("etcd") && path.ends_with(".db"));
+    let saved = after.control.keys().filter(|path| path.contains("etcd") && path.ends_with(".db"));
     assert_eq!(saved.count(), 3);
 }
 
@@ -477,10 +415,7 @@ fn an_uninstalled_member_only_starts_after_it_is_installed_again() {
     for (lines, file) in [
         (format!("{uninstall}run \"start.etcdrb\""), "etcd.service"),
         (format!("{uninstall}{}", step(unit)), "etcd.conf"),
-        (
-            format!("{targets}run \"retire.etcdrb\"\n{}", step("")),
-            "etcd.service",
-        ),
+        (format!("{targets}run \"retire.etcdrb\"\n{}", step("")), "etcd.service"),
     ] {
         let (ending, _) = exec_lines(&lines, Start::Healthy, &[]);
         assert!(
@@ -501,31 +436,15 @@ fn what_cannot_be_combined_is_refused_before_anything_changes() {
     let backup = "run \"backup.etcdrb\"\n";
     let (replace, remove) = (Shipped::named("replace"), Shipped::named("scale-down"));
     for (lines, to, message) in [
-        (
-            backup.repeat(2),
-            Some("x.db"),
-            "would write `/home/ops/x.db` twice",
-        ),
-        (
-            format!("{backup}run \"move-data.etcdrb\""),
-            Some("/srv/etcd"),
-            "`to` has two meanings",
-        ),
+        (backup.repeat(2), Some("x.db"), "would write `/home/ops/x.db` twice"),
+        (format!("{backup}run \"move-data.etcdrb\""), Some("/srv/etcd"), "`to` has two meanings"),
         (
             format!("run \"move-data.etcdrb\"\n{backup}"),
             Some("/srv/etcd"),
             "a backup at embedded:backup.etcdrb:6",
         ),
-        (
-            replace.run_line().repeat(2),
-            None,
-            "moves the data of `etcd3` away",
-        ),
-        (
-            remove.run_line() + "run \"rolling-restart.etcdrb\"",
-            None,
-            "by then: not in the cluster",
-        ),
+        (replace.run_line().repeat(2), None, "moves the data of `etcd3` away"),
+        (remove.run_line() + "run \"rolling-restart.etcdrb\"", None, "by then: not in the cluster"),
         (
             "run \"retire.etcdrb\"\nrun \"start.etcdrb\"".to_owned(),
             None,
@@ -534,17 +453,11 @@ fn what_cannot_be_combined_is_refused_before_anything_changes() {
     ] {
         let arguments = Vec::from_iter(to.map(|to| ("to", to)));
         let (ending, _) = exec_lines(&lines, Start::Healthy, &arguments);
-        assert!(
-            matches!(&ending, Ending::Refused(why) if why.contains(message)),
-            "{ending:?}"
-        );
+        assert!(matches!(&ending, Ending::Refused(why) if why.contains(message)), "{ending:?}");
     }
     let arguments = [("move_data_to", "/srv/etcd"), ("to", "x.db")];
-    let (ending, _) = exec_lines(
-        &format!("{backup}run \"move-data.etcdrb\""),
-        Start::Healthy,
-        &arguments,
-    );
+    let (ending, _) =
+        exec_lines(&format!("{backup}run \"move-data.etcdrb\""), Start::Healthy, &arguments);
     assert!(matches!(ending, Ending::Done), "{ending:?}");
 }
 
@@ -578,11 +491,8 @@ fn a_step_waits_for_a_host_that_is_off_when_the_run_starts() {
 #[test]
 fn all_pairs_end_like_two_commands_or_are_refused() {
     let chosen = std::env::var("FIRST").ok();
-    let is_chosen = |name: &str| {
-        chosen
-            .as_deref()
-            .is_none_or(|all| all.split(',').any(|one| one == name))
-    };
+    let is_chosen =
+        |name: &str| chosen.as_deref().is_none_or(|all| all.split(',').any(|one| one == name));
     let (mut violations, mut refusals) = (String::new(), String::new());
     let (mut same, mut refused, mut impossible) = (0, 0, 0);
     for first in SHIPPED.iter().filter(|first| is_chosen(first.name)) {
@@ -607,10 +517,7 @@ fn all_pairs_end_like_two_commands_or_are_refused() {
             if let Some(why) = reasons.first() {
                 refused += 1;
                 writeln!(refusals, "{pair}: {why}").unwrap();
-            } else if judgments
-                .iter()
-                .any(|(_, judgment)| *judgment == Judgment::Same)
-            {
+            } else if judgments.iter().any(|(_, judgment)| *judgment == Judgment::Same) {
                 same += 1;
             } else {
                 impossible += 1;

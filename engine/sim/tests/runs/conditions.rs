@@ -80,9 +80,9 @@ impl Condition {
             Self::Literal(value) => known(*value),
             Self::KeyIs(value) => known(state.key.unwrap_or("none") == *value),
             Self::SizeBelow(limit) => size.map_or(1, |size| known(size < *limit)),
-            Self::DividesBySizeMinus(other) => size
-                .filter(|size| size != other)
-                .map_or(1, |size| known(size > *other)),
+            Self::DividesBySizeMinus(other) => {
+                size.filter(|size| size != other).map_or(1, |size| known(size > *other))
+            }
             Self::HostIs(number) => known(*number == member),
             Self::ClusterHealthy => known(state.stopped.is_none()),
             Self::Not(of) => 2 - of.truth(state, member),
@@ -163,15 +163,9 @@ fn check_with(condition: &Condition, lines: &str) -> CheckedRunbook {
     let mut guards = Vec::new();
     let lines = lines.replace("CONDITION", &condition.source(&mut guards));
     let mut text = guards.concat();
-    writeln!(
-        text,
-        "runbook own {{\nabout \"A test.\"\nedition 1\n{lines}\n}}"
-    )
-    .unwrap();
+    writeln!(text, "runbook own {{\nabout \"A test.\"\nedition 1\n{lines}\n}}").unwrap();
     let name = "own".to_owned();
-    runbook_dsl::check(SourceText { name, text }, &Playbooks)
-        .unwrap()
-        .0
+    runbook_dsl::check(SourceText { name, text }, &Playbooks).unwrap().0
 }
 
 /// The plan as `resume` would read it from the journal.
@@ -180,9 +174,7 @@ async fn plan_in(
     cluster: &ClusterCase,
     checked: &CheckedRunbook,
 ) -> Result<Plan, String> {
-    let plan = Command::new(checked, &cluster.inventory)
-        .plan(world)
-        .await?;
+    let plan = Command::new(checked, &cluster.inventory).plan(world).await?;
     Ok(serde_json::from_str(&serde_json::to_string(&plan).unwrap()).unwrap())
 }
 
@@ -286,12 +278,7 @@ fn a_guard_in_a_hook_stops_a_step_between_hosts_until_it_holds_again() {
     run(async {
         let plan = plan_in(&world, &cluster, &checked).await.unwrap();
         let end = run_plan(&world, &journal, &plan).await.unwrap().end;
-        let RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        } = end
-        else {
-            panic!("{end:?}")
-        };
+        let RunEnd::Failed { reason: StopReason::Failure(reason) } = end else { panic!("{end:?}") };
         assert!(reason.contains("no-freeze()"), "{reason}");
         assert!(reason.contains("Ask the release manager."), "{reason}");
         assert_eq!(marked(&world), [true, false, false]);

@@ -35,10 +35,7 @@ pub async fn kill_and_resume(
     let killed = run_plan(world, &journal.killed_at(kill_at, written), plan).await;
     assert!(matches!(killed, Err(RunError::Journal(_))), "at {kill_at}");
     if journal.records().is_empty() {
-        assert!(
-            world.model().log.is_empty(),
-            "touched a host without a journal"
-        );
+        assert!(world.model().log.is_empty(), "touched a host without a journal");
         run_plan(world, &journal, plan).await.unwrap();
         return journal;
     }
@@ -60,10 +57,7 @@ pub fn survives_every_kill(before: &Model, plan: &Plan) {
                 let journal = kill_and_resume(&world, plan, kill_at, written).await;
                 let after = world.model();
                 assert_nothing_twice(&without_repeated_trials(&after, plan));
-                assert!(
-                    after.image() == expected.image(),
-                    "killed at {kill_at}, {written}"
-                );
+                assert!(after.image() == expected.image(), "killed at {kill_at}, {written}");
                 assert_eq!(after.second_clusters, Vec::<String>::new());
                 let state = RunState::fold(&journal.records());
                 assert_eq!(state.ended, Some(RunEnd::Done { changed: true }));
@@ -88,12 +82,8 @@ fn a_bootstrap_can_be_resumed_after_a_kill_at_any_record() {
     }
     // After a resume, this is no longer true for the members that the step itself has started.
     if let PlanItem::Step(start) = &mut plan.items[1] {
-        let absent = Guard::ClusterAbsent {
-            members: members(&specs),
-        };
-        start
-            .requires
-            .push(guard("cluster-absent(members)", absent, None));
+        let absent = Guard::ClusterAbsent { members: members(&specs) };
+        start.requires.push(guard("cluster-absent(members)", absent, None));
     }
     survives_every_kill(&Model::bare(&specs), &plan);
 }
@@ -118,10 +108,7 @@ fn a_restore_can_be_killed_and_resumed_twice() {
                 let journal = MemoryJournal::new();
                 let killed = run_plan(&world, &journal.killed_at(first, true), &plan).await;
                 assert!(killed.is_err());
-                if resume_run(&world, &journal.killed_at(second, true))
-                    .await
-                    .is_err()
-                {
+                if resume_run(&world, &journal.killed_at(second, true)).await.is_err() {
                     match resume_run(&world, &journal.reopen()).await {
                         Ok(_) | Err(RunError::AlreadyEnded { .. }) => {}
                         Err(other) => panic!("killed at {first} and {second}: {other}"),
@@ -151,17 +138,10 @@ fn nothing_is_done_twice_after_a_lost_connection_and_a_kill() {
             for kill_at in (1..records).step_by(4) {
                 run(async {
                     let world = SimWorld::new(before.clone());
-                    let when = OrderRef {
-                        host: host(2),
-                        step,
-                        undo: false,
-                    };
+                    let when = OrderRef { host: host(2), step, undo: false };
                     world.inject(when, fault.clone());
                     let journal = MemoryJournal::new();
-                    if run_plan(&world, &journal.killed_at(kill_at, true), &plan)
-                        .await
-                        .is_err()
-                    {
+                    if run_plan(&world, &journal.killed_at(kill_at, true), &plan).await.is_err() {
                         let _ = resume_run(&world, &journal).await;
                     }
                     assert_nothing_twice(&world.model());
@@ -182,11 +162,7 @@ fn a_rollback_can_be_resumed_after_a_kill_at_any_record() {
     let before = cluster(3);
     let plan = restore_plan(&specs(3), &before);
     let inject_failure = |world: &SimWorld| {
-        let when = OrderRef {
-            host: host(2),
-            step: 5,
-            undo: false,
-        };
+        let when = OrderRef { host: host(2), step: 5, undo: false };
         world.inject(when, Fault::Fails { action: 1 });
     };
     let records = run(async {
@@ -202,25 +178,15 @@ fn a_rollback_can_be_resumed_after_a_kill_at_any_record() {
             let world = SimWorld::new(before.clone());
             inject_failure(&world);
             let journal = MemoryJournal::new();
-            assert!(
-                run_plan(&world, &journal.killed_at(kill_at, true), &plan)
-                    .await
-                    .is_err()
-            );
+            assert!(run_plan(&world, &journal.killed_at(kill_at, true), &plan).await.is_err());
             match resume_run(&world, &journal).await {
-                Err(RunError::AlreadyEnded {
-                    end: RunEnd::RolledBack { .. },
-                    ..
-                }) => {}
+                Err(RunError::AlreadyEnded { end: RunEnd::RolledBack { .. }, .. }) => {}
                 // Killed after the failure, but before the decision to undo: the resumed run tries
                 // again, and succeeds.
                 Ok(done) if done.end == (RunEnd::Done { changed: true }) => return,
-                Ok(done) => assert_eq!(
-                    done.end.exit_code(),
-                    5,
-                    "killed at {kill_at}: {:?}",
-                    done.end
-                ),
+                Ok(done) => {
+                    assert_eq!(done.end.exit_code(), 5, "killed at {kill_at}: {:?}", done.end)
+                }
                 Err(other) => panic!("killed at {kill_at}: {other}"),
             }
             assert_nothing_twice(&world.model());
@@ -238,36 +204,18 @@ fn the_intent_is_recorded_before_the_work_starts() {
         let plan = restore_plan(&specs(3), &before);
         let world = SimWorld::new(before);
         let journal = MemoryJournal::new();
-        world.inject(
-            OrderRef {
-                host: host(3),
-                step: 6,
-                undo: false,
-            },
-            Fault::Fails { action: 0 },
-        );
+        world.inject(OrderRef { host: host(3), step: 6, undo: false }, Fault::Fails { action: 0 });
         let triggered = Arc::new(AtomicUsize::new(0));
         for number in 1..=3 {
             for step in 1..=6 {
                 for undo in [false, true] {
                     let (shared_journal, triggered, host) =
                         (journal.clone(), triggered.clone(), host(number));
-                    let trigger = Trigger::OrderStarts(OrderRef {
-                        host: host.clone(),
-                        step,
-                        undo,
-                    });
+                    let trigger = Trigger::OrderStarts(OrderRef { host: host.clone(), step, undo });
                     world.on(trigger, move |_| {
-                        let intent = Event::WorkIntended {
-                            step,
-                            host,
-                            attempt: 1,
-                            undo,
-                        };
-                        let last = shared_journal
-                            .records()
-                            .into_iter()
-                            .rfind(|r| r.event == intent);
+                        let intent = Event::WorkIntended { step, host, attempt: 1, undo };
+                        let last =
+                            shared_journal.records().into_iter().rfind(|r| r.event == intent);
                         assert!(last.is_some(), "{intent:?}");
                         triggered.fetch_add(1, Ordering::Relaxed);
                     });
@@ -276,27 +224,17 @@ fn the_intent_is_recorded_before_the_work_starts() {
         }
         let done = run_plan(&world, &journal, &plan).await.unwrap();
         assert_eq!(done.end.exit_code(), 5, "{:?}", done.end);
-        assert_eq!(
-            triggered.load(Ordering::Relaxed),
-            18 + 15,
-            "trials are not undone"
-        );
+        assert_eq!(triggered.load(Ordering::Relaxed), 18 + 15, "trials are not undone");
     });
 }
 
 /// A resumed run repeats its trial restores on purpose. That must change nothing.
 fn without_repeated_trials(model: &Model, plan: &Plan) -> Model {
     let is_trial = |number| {
-        let work = plan
-            .steps()
-            .filter(|step| step.number == number)
-            .flat_map(|step| &step.work);
-        work.flat_map(|work| &work.actions)
-            .all(|planned| planned.action.is_kept_trial())
+        let work = plan.steps().filter(|step| step.number == number).flat_map(|step| &step.work);
+        work.flat_map(|work| &work.actions).all(|planned| planned.action.is_kept_trial())
     };
     let mut model = model.clone();
-    model
-        .log
-        .retain(|applied| applied.attempt == 1 || applied.changed || !is_trial(applied.step));
+    model.log.retain(|applied| applied.attempt == 1 || applied.changed || !is_trial(applied.step));
     model
 }

@@ -24,11 +24,7 @@ fn attested() -> RunOptions {
 }
 
 fn order(host: HostName, step: usize) -> OrderRef {
-    OrderRef {
-        host,
-        step,
-        undo: false,
-    }
+    OrderRef { host, step, undo: false }
 }
 
 /// Runs these lines on three hosts with this many members, while `fault` hits the first step.
@@ -40,10 +36,7 @@ async fn start(
     let cluster = case(members, 3, |_| {});
     let world = SimWorld::new(cluster.model);
     let checked = check_lines(lines, "", 3).unwrap();
-    let plan = Command::new(&checked, &cluster.inventory)
-        .plan(&world)
-        .await
-        .unwrap();
+    let plan = Command::new(&checked, &cluster.inventory).plan(&world).await.unwrap();
     world.inject(order(host(victim), 1), fault);
     let journal = MemoryJournal::new();
     let end = run_plan(&world, &journal, &plan).await.unwrap().end;
@@ -96,10 +89,7 @@ fn a_rollback_names_what_stays_on_it() {
             panic!("it wasn't rolled back");
         };
         assert!(!has_file(&world, 1, "/srv/first"));
-        let stays = [
-            "create directory /srv on etcd3",
-            "set `a` in /srv/first on etcd3",
-        ];
+        let stays = ["create directory /srv on etcd3", "set `a` in /srv/first on etcd3"];
         assert_eq!(except, stays);
     });
 }

@@ -13,10 +13,7 @@ use runbook_sim::{SimWorld, run};
 use super::plans::*;
 
 fn needs_of(specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
-    let file = |path: &String| FileQuery {
-        path: path.clone(),
-        content_limit: 4096,
-    };
+    let file = |path: &String| FileQuery { path: path.clone(), content_limit: 4096 };
     let request = |spec: &MemberSpec| ProbeRequest {
         files: spec.settings_files.iter().map(file).collect(),
         ..member_probe(spec)

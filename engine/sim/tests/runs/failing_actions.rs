@@ -43,22 +43,15 @@ struct Job {
 
 impl Job {
     fn all() -> Vec<Self> {
-        let usual = SHIPPED.iter().map(|shipped| Self {
-            shipped,
-            start: shipped.start,
-            overrides: &[],
-        });
+        let usual =
+            SHIPPED.iter().map(|shipped| Self { shipped, start: shipped.start, overrides: &[] });
         let on_healthy = ON_HEALTHY.iter().map(|(name, _)| Self::on_healthy(name));
         usual.chain(on_healthy).collect()
     }
 
     fn on_healthy(name: &str) -> Self {
         let (_, overrides) = ON_HEALTHY.iter().find(|(own, _)| *own == name).unwrap();
-        Self {
-            shipped: Shipped::named(name),
-            start: Start::Healthy,
-            overrides,
-        }
+        Self { shipped: Shipped::named(name), start: Start::Healthy, overrides }
     }
 
     /// The state before the run, and the plan.
@@ -117,11 +110,7 @@ pub fn ending(model: &Model, plan: &Plan, prepare: impl FnOnce(&SimWorld)) -> (R
 }
 
 pub fn fail_for_good(world: &SimWorld, step: &PlanStep, host: &HostName, action: usize) {
-    let order = OrderRef {
-        host: host.clone(),
-        step: step.number,
-        undo: false,
-    };
+    let order = OrderRef { host: host.clone(), step: step.number, undo: false };
     for _ in 0..=step.retries {
         world.inject(order.clone(), Fault::Fails { action });
     }
@@ -170,13 +159,8 @@ fn an_obstacle_on_a_host_stops_no_member() {
     for (name, _) in ON_HEALTHY {
         let (model, plan) = Job::on_healthy(name).plan();
         let (end, after) = ending(&model, &plan, |world| world.obstruct(&host(3)));
-        let (RunEnd::Refused {
-            reason: StopReason::Failure(reason),
-        }
-        | RunEnd::RolledBack {
-            reason: StopReason::Failure(reason),
-            ..
-        }) = &end
+        let (RunEnd::Refused { reason: StopReason::Failure(reason) }
+        | RunEnd::RolledBack { reason: StopReason::Failure(reason), .. }) = &end
         else {
             panic!("{name}: {end:?}");
         };
@@ -185,10 +169,7 @@ fn an_obstacle_on_a_host_stops_no_member() {
         assert_eq!(working_voters(&after), 3, "{name}");
         let stop = plan.steps().find(|step| step.title.starts_with("Stop"));
         let first_stop = stop.unwrap().number;
-        assert!(
-            after.log.iter().all(|done| done.step < first_stop),
-            "{name}"
-        );
+        assert!(after.log.iter().all(|done| done.step < first_stop), "{name}");
     }
 }
 

@@ -21,11 +21,7 @@ fn restore(change: impl Fn(&mut PlanStep)) -> (SimWorld, Plan) {
 }
 
 fn order(number: usize, step: usize) -> OrderRef {
-    OrderRef {
-        host: host(number),
-        step,
-        undo: false,
-    }
+    OrderRef { host: host(number), step, undo: false }
 }
 
 /// F01 to F03: the run finishes all the same, with nothing done twice.
@@ -36,14 +32,8 @@ fn a_lost_connection_does_no_harm() {
             run(async {
                 let (world, plan) = restore(|_| {});
                 world.inject(order(2, step), fault.clone());
-                let done = run_plan(&world, &MemoryJournal::new(), &plan)
-                    .await
-                    .unwrap();
-                assert_eq!(
-                    done.end,
-                    RunEnd::Done { changed: true },
-                    "{fault:?} in step {step}"
-                );
+                let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
+                assert_eq!(done.end, RunEnd::Done { changed: true }, "{fault:?} in step {step}");
                 assert_nothing_twice(&world.model());
             });
         }
@@ -60,33 +50,13 @@ fn each_fault_has_its_exit_code() {
     let fails = || Fault::Fails { action: 0 };
     let cases: [Case<'_>; 9] = [
         ("unreachable", &none, vec![Fault::NotReached], 4),
-        (
-            "unreachable, waited for",
-            &wait,
-            vec![Fault::NotReached; 3],
-            0,
-        ),
-        (
-            "unreachable for too long",
-            &wait,
-            vec![Fault::NotReached; 30],
-            4,
-        ),
+        ("unreachable, waited for", &wait, vec![Fault::NotReached; 3], 0),
+        ("unreachable for too long", &wait, vec![Fault::NotReached; 30], 4),
         ("unreachable, skipped", &skip, vec![Fault::NotReached], 0),
         ("fails", &none, vec![fails()], 2),
         ("fails, retried", &retry, vec![fails(), fails()], 0),
-        (
-            "fails too often",
-            &retry,
-            vec![fails(), fails(), fails()],
-            2,
-        ),
-        (
-            "never reaches the host",
-            &none,
-            vec![Fault::LostBefore; 9],
-            4,
-        ),
+        ("fails too often", &retry, vec![fails(), fails(), fails()], 2),
+        ("never reaches the host", &none, vec![Fault::LostBefore; 9], 4),
         ("power cut", &none, vec![Fault::PowerOff { action: 0 }], 6),
     ];
     for (name, change, faults, code) in cases {
@@ -95,9 +65,7 @@ fn each_fault_has_its_exit_code() {
             for fault in faults {
                 world.inject(order(2, 2), fault);
             }
-            let done = run_plan(&world, &MemoryJournal::new(), &plan)
-                .await
-                .unwrap();
+            let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
             assert_eq!(done.end.exit_code(), code, "{name}: {:?}", done.end);
         });
     }
@@ -108,9 +76,7 @@ fn a_skipped_host_is_reported() {
     run(async {
         let (world, plan) = restore(|s| s.on_unreachable = OnUnreachable::Skip);
         world.inject(order(2, 2), Fault::NotReached);
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         let mut skipped = Vec::new();
         for (number, step) in &done.state.steps {
             let hosts = step.hosts.iter().filter(|(_, h)| h.skipped.is_some());
@@ -130,22 +96,12 @@ fn an_outcome_stays_unknown_after_a_power_cut_until_the_host_is_back() {
         let journal = MemoryJournal::new();
         let done = run_plan(&world, &journal, &plan).await.unwrap();
         assert_eq!(done.end.exit_code(), 6, "{:?}", done.end);
-        assert_eq!(
-            world.model().hosts[&host(1)].locks.len(),
-            1,
-            "the lock stays"
-        );
+        assert_eq!(world.model().hosts[&host(1)].locks.len(), 1, "the lock stays");
         let still = resume_run(&world, &journal).await.unwrap();
         assert_eq!(still.end.exit_code(), 6, "unreachable: {:?}", still.end);
         world.edit(|m| m.power_on(&host(2)));
         world.edit(|m| {
-            m.hosts
-                .get_mut(&host(2))
-                .unwrap()
-                .services
-                .get_mut("etcd")
-                .unwrap()
-                .running = false
+            m.hosts.get_mut(&host(2)).unwrap().services.get_mut("etcd").unwrap().running = false
         });
         let done = resume_run(&world, &journal).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
@@ -171,9 +127,7 @@ fn all_hosts_finish_a_step_before_the_next_one() {
     run(async {
         let (world, plan) = restore(|_| {});
         world.inject(order(2, 4), Fault::Slow { ms: 30_000 });
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         let steps: Vec<_> = world.model().log.iter().map(|e| e.step).collect();
         assert!(steps.is_sorted(), "{steps:?}");
@@ -186,9 +140,7 @@ fn the_outcome_of_a_hung_command_is_unknown() {
     run(async {
         let (world, plan) = restore(|_| {});
         world.inject(order(2, 4), Fault::Slow { ms: 3_600_000 });
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end.exit_code(), 6, "{:?}", done.end);
     });
 }
@@ -203,22 +155,14 @@ fn a_guard_is_checked_right_before_the_change() {
             let services = &mut model.hosts.get_mut(&host(2)).unwrap().services;
             services.get_mut("etcd").unwrap().running = true;
         });
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
-        let RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        } = &done.end
-        else {
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
+        let RunEnd::Failed { reason: StopReason::Failure(reason) } = &done.end else {
             panic!("{:?}", done.end)
         };
         assert!(
             reason.starts_with("`all-stopped(members)`: `etcd` still runs on `etcd2`"),
             "{reason}"
         );
-        assert!(
-            world.model().log.iter().all(|e| e.step < 4),
-            "nothing was moved"
-        );
+        assert!(world.model().log.iter().all(|e| e.step < 4), "nothing was moved");
     });
 }

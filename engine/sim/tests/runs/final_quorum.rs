@@ -23,19 +23,11 @@ fn stop_plan() -> Plan {
 }
 
 fn order(number: usize) -> OrderRef {
-    OrderRef {
-        host: host(number),
-        step: 1,
-        undo: false,
-    }
+    OrderRef { host: host(number), step: 1, undo: false }
 }
 
 fn quorum(healthy: usize, unknown: usize) -> Option<Quorum> {
-    Some(Quorum {
-        voters: 3,
-        healthy,
-        unknown,
-    })
+    Some(Quorum { voters: 3, healthy, unknown })
 }
 
 #[test]
@@ -59,14 +51,10 @@ fn the_final_quorum_includes_members_that_failed_during_the_run() {
     run(async {
         let world = SimWorld::new(cluster(3));
         world.inject(order(3), Fault::Fails { action: 0 });
-        world.on(Trigger::OrderEnds(order(3)), |model| {
-            model.stop(&host(2), "etcd")
-        });
+        world.on(Trigger::OrderEnds(order(3)), |model| model.stop(&host(2), "etcd"));
         let mut plan = stop_plan();
         plan.requires = vec![healthy(&specs(3), 0)];
-        let failed = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let failed = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(failed.end.exit_code(), 2);
         assert_eq!(failed.state.quorum, quorum(2, 0));
     });

@@ -66,9 +66,7 @@ fn unknown(argument: &Argument) -> &'static [&'static str] {
 
 /// `changed` is about the plan, and not about the hosts.
 fn entries() -> impl Iterator<Item = &'static GuardEntry> {
-    GUARDS
-        .iter()
-        .filter(|entry| entry.guard != GuardName::Changed)
+    GUARDS.iter().filter(|entry| entry.guard != GuardName::Changed)
 }
 
 fn call(entry: &GuardEntry, value: impl Fn(&Argument) -> Option<String>) -> String {
@@ -81,9 +79,7 @@ async fn stored_plan(cluster: &ClusterCase, world: &SimWorld, lines: &str) -> Re
     let every_name = r#"warn "{lost_version} {lost_time} {lost_text} {lost_truth}" != """#;
     let lines = format!("{NAMES}\n{every_name}\n{lines}");
     let checked = check_lines(&lines, "", 3).unwrap_or_else(|why| panic!("{lines}\n{why}"));
-    let planned = Command::new(&checked, &cluster.inventory)
-        .planned(world)
-        .await;
+    let planned = Command::new(&checked, &cluster.inventory).planned(world).await;
     let plan = planned.map_err(|errors| errors[0].to_string())?.plan;
     Ok(serde_json::from_str(&serde_json::to_string(&plan).unwrap()).unwrap())
 }
@@ -106,19 +102,13 @@ fn a_verdict_does_not_depend_on_what_other_guards_have_observed() {
         ["one", "rest"].map(|hosts| format!("warn {}\n", call(entry, |a| known(a, hosts))))
     });
     let lines = calls.collect::<String>() + MARK;
-    let plan = run(async {
-        stored_plan(&cluster, &damaged(&cluster), &lines)
-            .await
-            .unwrap()
-    });
+    let plan = run(async { stored_plan(&cluster, &damaged(&cluster), &lines).await.unwrap() });
     let specs = &plan.members;
     assert_eq!(warnings(&plan).count(), 2 * entries().count());
 
     let members = specs.keys().cloned().collect();
     let mut everything = needs(&Guard::ClusterHealthy { members }, specs);
-    let probes = specs
-        .iter()
-        .map(|(host, spec)| (host.clone(), member_probe(spec)));
+    let probes = specs.iter().map(|(host, spec)| (host.clone(), member_probe(spec)));
     everything.hosts = probes.collect();
 
     let mut broken = Vec::new();
@@ -141,10 +131,7 @@ fn a_verdict_does_not_depend_on_what_other_guards_have_observed() {
                 let alone = evaluate(&planned.guard, &observe(&world, &own, specs, 50).await);
                 let beside = evaluate(&planned.guard, &observe(&world, &more, specs, 50).await);
                 if discriminant(&alone) != discriminant(&beside) {
-                    broken.push(format!(
-                        "{state:?}, {}: {alone:?} or {beside:?}",
-                        planned.text
-                    ));
+                    broken.push(format!("{state:?}, {}: {alone:?} or {beside:?}", planned.text));
                 }
             }
         });
@@ -201,11 +188,7 @@ fn with_an_unknown_argument_a_guard_holds_neither_plainly_nor_under_not() {
 /// The guards that refuse a plan with these lines, while the third member is stopped.
 fn refusing(lines: &str) -> Vec<String> {
     let cluster = ClusterState::DownMember.build();
-    let plan = run(async {
-        stored_plan(&cluster, &damaged(&cluster), lines)
-            .await
-            .unwrap()
-    });
+    let plan = run(async { stored_plan(&cluster, &damaged(&cluster), lines).await.unwrap() });
     let guards = plan.requires.iter().filter(|guard| guard.refuses());
     guards.map(|guard| guard.text.clone()).collect()
 }
@@ -220,26 +203,17 @@ fn a_guard_that_can_never_hold_refuses_the_run_before_its_first_change() {
         ["not disk-free(one, unknown)"]
     );
     assert_eq!(
-        refusing(&format!(
-            "{MARK}\nensure revision-at-least(one, lost_number)"
-        )),
+        refusing(&format!("{MARK}\nensure revision-at-least(one, lost_number)")),
         ["revision-at-least(one, unknown)"]
     );
     for (condition, is_refused) in [
         ("reachable(one) and disk-free(one, lost_size)", true),
         ("member.db_size < lost_size", true),
         ("reachable(one) or disk-free(one, lost_size)", false),
-        (
-            "not (all-stopped(one) and disk-free(one, lost_size))",
-            false,
-        ),
+        ("not (all-stopped(one) and disk-free(one, lost_size))", false),
     ] {
         let refusing = refusing(&step(&format!("require {condition}")));
-        assert_eq!(
-            !refusing.is_empty(),
-            is_refused,
-            "{condition}: {refusing:?}"
-        );
+        assert_eq!(!refusing.is_empty(), is_refused, "{condition}: {refusing:?}");
     }
 
     let skipped = r#"step "Never" on one when 1 > 2 {
@@ -262,10 +236,7 @@ fn exec(state: ClusterState, lines: &str) -> (RunEnd, bool) {
         let world = damaged(&cluster);
         let plan = stored_plan(&cluster, &world, lines).await.unwrap();
         assert!(!plan.requires.iter().any(PlannedGuard::refuses), "{lines}");
-        let end = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap()
-            .end;
+        let end = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap().end;
         let is_marked = |model: Model| model.hosts[&host(1)].dirs.contains_key("/srv/mark");
         (end, is_marked(world.model()))
     })
@@ -288,10 +259,8 @@ fn each_write_test_uses_its_own_members() {
         ("writable(one) and writable(third)", false),
         ("not writable(third) and writable(one)", true),
     ] {
-        let (end, is_marked) = exec(
-            ClusterState::DownMember,
-            &format!("require {condition}\n{MARK}"),
-        );
+        let (end, is_marked) =
+            exec(ClusterState::DownMember, &format!("require {condition}\n{MARK}"));
         assert_eq!(is_marked, holds, "{condition}: {end:?}");
     }
 }

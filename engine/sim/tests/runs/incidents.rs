@@ -100,9 +100,7 @@ impl Incident {
             let drawn = DAMAGES[below(DAMAGES.len())];
             let is_of_membership = |damage| matches!(damage, Damage::Learner | Damage::Removed);
             let is_repeated = is_of_membership(drawn.0)
-                && damages
-                    .iter()
-                    .any(|((other, _), _)| is_of_membership(*other));
+                && damages.iter().any(|((other, _), _)| is_of_membership(*other));
             let needs_three = matches!(drawn.0, Damage::Removed | Damage::CutOff);
             if !is_repeated && (count >= 3 || !needs_three) {
                 damages.push((drawn, hosts.remove(below(hosts.len()))));
@@ -130,23 +128,18 @@ impl Incident {
             damage.happen(
                 model,
                 name,
-                &all()
-                    .find(|other| other != name)
-                    .unwrap_or_else(|| name.clone()),
+                &all().find(|other| other != name).unwrap_or_else(|| name.clone()),
             );
         }
         let is_spared = |name: &HostName| self.damages.iter().all(|(_, other)| other != name);
-        let restarted: Vec<_> = all()
-            .filter(|name| self.has_power_cut && is_spared(name))
-            .collect();
+        let restarted: Vec<_> =
+            all().filter(|name| self.has_power_cut && is_spared(name)).collect();
         restarted.iter().for_each(|name| model.power_off(name));
         restarted.iter().for_each(|name| model.power_on(name));
         model.hosts.get_mut(&self.late_host).unwrap().latency_ms = LATENCY_MS;
         let disks = all().filter_map(|name| data(model, &name).clone());
         let sound = disks.filter(|member| member.damage != Some(DataDamage::Database));
-        sound
-            .flat_map(|member| member.store.keys.into_keys())
-            .collect()
+        sound.flat_map(|member| member.store.keys.into_keys()).collect()
     }
 }
 
@@ -154,17 +147,12 @@ impl Damage {
     pub fn happen(self, model: &mut Model, name: &HostName, other: &HostName) {
         let id = data(model, name).as_ref().unwrap().member_id;
         match self {
-            Self::Learner => drop(
-                model
-                    .member_add(name, &["https://10.0.0.99:2380".to_owned()], true)
-                    .unwrap(),
-            ),
+            Self::Learner => {
+                drop(model.member_add(name, &["https://10.0.0.99:2380".to_owned()], true).unwrap())
+            }
             Self::Removed => model.member_remove(other, id).unwrap(),
             Self::Alarm => {
-                let dirs = model
-                    .hosts
-                    .values_mut()
-                    .flat_map(|host| host.data.values_mut());
+                let dirs = model.hosts.values_mut().flat_map(|host| host.data.values_mut());
                 dirs.filter_map(|dir| dir.member.as_mut())
                     .for_each(|member| member.alarms.extend([id]));
             }
@@ -201,10 +189,7 @@ pub fn do_task(world: &SimWorld, finding: &Finding, view: &View) -> bool {
             (Cause::NotInInventory, _) => {
                 let mut listed = view.cluster.membership().unwrap().iter();
                 let id = listed.find(|member| member.is_learner).unwrap().id;
-                return view
-                    .specs
-                    .keys()
-                    .any(|through| model.member_remove(through, id).is_ok());
+                return view.specs.keys().any(|through| model.member_remove(through, id).is_ok());
             }
             _ => return false,
         }
@@ -224,10 +209,7 @@ impl OnCall<'_> {
     async fn examine(&self) -> View {
         let specs = &self.cluster.specs;
         let mut needs = Needs {
-            hosts: specs
-                .iter()
-                .map(|(host, spec)| (host.clone(), member_probe(spec)))
-                .collect(),
+            hosts: specs.iter().map(|(host, spec)| (host.clone(), member_probe(spec))).collect(),
             members: specs.clone(),
             ..Needs::default()
         };
@@ -245,13 +227,9 @@ impl OnCall<'_> {
 
     async fn planned(&self, remedy: &Remedy, run: &str) -> Result<Plan, String> {
         // This operator powers hosts on instead of declaring them dead.
-        let accepted = remedy
-            .may_override
-            .iter()
-            .filter(|(name, _)| *name == "brief-outage");
-        let overrides: BTreeMap<_, _> = accepted
-            .map(|(name, why)| ((*name).to_owned(), (*why).to_owned()))
-            .collect();
+        let accepted = remedy.may_override.iter().filter(|(name, _)| *name == "brief-outage");
+        let overrides: BTreeMap<_, _> =
+            accepted.map(|(name, why)| ((*name).to_owned(), (*why).to_owned())).collect();
         let argument = |text: &String| {
             let (name, value) = text.split_once('=').unwrap();
             (name.to_owned(), Json::from(value))
@@ -259,11 +237,7 @@ impl OnCall<'_> {
         let mut arguments: BTreeMap<_, _> = remedy.job.arguments().iter().map(argument).collect();
         let checked = &RUNBOOKS[remedy.job.runbook()];
         // There is no store of backups here.
-        if checked
-            .parameters()
-            .iter()
-            .any(|known| known.name.value == "to")
-        {
+        if checked.parameters().iter().any(|known| known.name.value == "to") {
             arguments.insert("to".to_owned(), Json::from(format!("{run}.db")));
         }
         let request = Request {
@@ -282,10 +256,7 @@ impl OnCall<'_> {
         let view = observe(&self.world, prepared.needs(), &self.cluster.specs, 50).await;
         let plan = plan(&prepared, &view).map_err(|errors| errors[0].to_string())?;
         let needed = remedy.overrides_for(&plan).map_err(|why| why.reason)?;
-        match needed
-            .iter()
-            .find(|(name, _)| !overrides.contains_key(*name))
-        {
+        match needed.iter().find(|(name, _)| !overrides.contains_key(*name)) {
             Some((name, _)) => Err(format!("needs {name}")),
             None => Ok(plan),
         }
@@ -299,12 +270,9 @@ impl OnCall<'_> {
             if findings.is_empty() {
                 return Ok(());
             }
-            self.causes
-                .extend(findings.iter().map(|finding| finding.cause));
-            let seen: Vec<_> = findings
-                .iter()
-                .map(|f| format!("{:?}: {}", f.host, f.summary))
-                .collect();
+            self.causes.extend(findings.iter().map(|finding| finding.cause));
+            let seen: Vec<_> =
+                findings.iter().map(|f| format!("{:?}: {}", f.host, f.summary)).collect();
             self.story.push(seen.join("; "));
             let offered = remedies(&view, &findings, &[]);
             let mut all = offered.choices.iter().flatten().chain(&offered.candidates);
@@ -316,11 +284,7 @@ impl OnCall<'_> {
             let has_task =
                 |found: &&Finding| found.task.is_some() || found.cause == Cause::NoAnswer;
             let tasks = findings.iter().filter(has_task);
-            if tasks
-                .filter(|finding| do_task(&self.world, finding, &view))
-                .count()
-                > 0
-            {
+            if tasks.filter(|finding| do_task(&self.world, finding, &view)).count() > 0 {
                 continue;
             }
             for remedy in offered.candidates {
@@ -367,9 +331,7 @@ async fn play(incident: &Incident, operator: &mut OnCall<'_>) -> Result<(), Stri
     }
     let model = operator.world.model();
     for name in (1..=incident.count).map(host) {
-        let member = model
-            .running_member(&name)
-            .filter(|_| model.leader_of(&name).is_some());
+        let member = model.running_member(&name).filter(|_| model.leader_of(&name).is_some());
         let member = member
             .filter(|member| member.members.len() == incident.count && member.alarms.is_empty());
         let keys = &member.ok_or(format!("{name} isn't healthy"))?.store.keys;
@@ -382,11 +344,7 @@ async fn play(incident: &Incident, operator: &mut OnCall<'_>) -> Result<(), Stri
 
 #[test]
 fn following_the_diagnosis_heals_every_cluster_and_loses_no_write() {
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|text| text.parse::<u64>().unwrap())
-    };
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let states = number("STATE").map_or(0..number("STATES").unwrap_or(100), |one| one..one + 1);
     let clusters: Vec<_> = (1..=5).map(|count| case(count, count, |_| {})).collect();
     let failure = |state| {
@@ -402,10 +360,7 @@ fn following_the_diagnosis_heals_every_cluster_and_loses_no_write() {
             };
             let why = Box::pin(play(&incident, &mut operator)).await.err()?;
             operator.story.truncate(8);
-            Some(format!(
-                "STATE={state}: {why}\n  {incident:?}\n  {}",
-                operator.story.join("\n  ")
-            ))
+            Some(format!("STATE={state}: {why}\n  {incident:?}\n  {}", operator.story.join("\n  ")))
         })
     };
     let failures: Vec<_> = states.into_par_iter().filter_map(failure).collect();

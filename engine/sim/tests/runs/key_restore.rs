@@ -58,17 +58,15 @@ impl Member {
         }
         let lost = || FailedCall::NoAnswer("timeout".to_owned());
         match fault {
-            _ if size > 4 => Err(FailedCall::Refused(
-                "too many operations in txn request".to_owned(),
-            )),
+            _ if size > 4 => {
+                Err(FailedCall::Refused("too many operations in txn request".to_owned()))
+            }
             Fault::None => Ok(call(&mut store)),
             Fault::RequestLost => Err(lost()),
             Fault::AnswerLost => Err((call(&mut store), lost()).1),
-            Fault::Killed => Err((
-                call(&mut store),
-                FailedCall::Refused("permission denied".to_owned()),
-            )
-                .1),
+            Fault::Killed => {
+                Err((call(&mut store), FailedCall::Refused("permission denied".to_owned())).1)
+            }
         }
     }
 }
@@ -80,9 +78,7 @@ impl KeyApi for Member {
         keys: &[&KeyName],
     ) -> Result<(u64, Vec<Option<StoredKey>>), FailedCall> {
         self.call(keys.len(), |store| {
-            let found = keys
-                .iter()
-                .map(|key| store.stored_at(&key.to_string(), i64::MAX));
+            let found = keys.iter().map(|key| store.stored_at(&key.to_string(), i64::MAX));
             (CLUSTER, found.collect())
         })
     }
@@ -93,11 +89,7 @@ impl KeyApi for Member {
         key: &KeyName,
         revision: i64,
     ) -> Result<Option<StoredKey>, FailedCall> {
-        Ok(self
-            .store
-            .lock()
-            .unwrap()
-            .stored_at(&key.to_string(), revision))
+        Ok(self.store.lock().unwrap().stored_at(&key.to_string(), revision))
     }
 
     async fn write(
@@ -124,9 +116,7 @@ impl KeyApi for Member {
 }
 
 fn revision(store: &Store, key: &str) -> i64 {
-    store
-        .stored_at(key, i64::MAX)
-        .map_or(0, |found| found.mod_revision)
+    store.stored_at(key, i64::MAX).map_or(0, |found| found.mod_revision)
 }
 
 /// A third of the keys is created, a third overwritten, and a third deleted.
@@ -149,11 +139,7 @@ impl Case {
                 live.put(&key, "live");
             }
             let found = revision(&live, &key);
-            keys.push(PlannedKey {
-                key: KeyName(key.into()),
-                write,
-                found,
-            });
+            keys.push(PlannedKey { key: KeyName(key.into()), write, found });
         }
         Self {
             restore: KeyRestore {
@@ -181,10 +167,7 @@ impl Case {
     fn of_put(script: Vec<(Option<usize>, Fault)>, number: usize, has_backup: bool) -> Self {
         let mut case = Self::new(script);
         case.restore.keys = vec![case.restore.keys.swap_remove(number)];
-        case.restore.put = Some(KeyPut {
-            value: "put".into(),
-            if_absent: false,
-        });
+        case.restore.put = Some(KeyPut { value: "put".into(), if_absent: false });
         case.restore.backup = if has_backup { "backup.db" } else { "" }.to_owned();
         case.restore.written = WrittenKeys::none_of(1);
         case
@@ -272,9 +255,7 @@ proptest! {
 
 #[test]
 fn a_put_fails_after_a_client_but_not_after_its_own_undo() {
-    let late = Case::of_put(vec![(Some(1), Fault::None)], 1, false)
-        .run(false)
-        .outcome;
+    let late = Case::of_put(vec![(Some(1), Fault::None)], 1, false).run(false).outcome;
     assert!(
         matches!(&late, Outcome::Failed { reason, .. } if reason.contains("has changed since the plan")),
         "{late:?}"
@@ -290,14 +271,8 @@ fn a_put_fails_after_a_client_but_not_after_its_own_undo() {
 
 #[test]
 fn names_the_keys_that_it_leaves_alone() {
-    let warning = Case::new(vec![(Some(4), Fault::None)])
-        .run(false)
-        .warning
-        .unwrap();
-    assert!(
-        warning.ends_with("the run left them alone: `key04`"),
-        "{warning}"
-    );
+    let warning = Case::new(vec![(Some(4), Fault::None)]).run(false).warning.unwrap();
+    assert!(warning.ends_with("the run left them alone: `key04`"), "{warning}");
     assert_eq!(Case::new(Vec::new()).run(false).warning, None);
 }
 
@@ -306,10 +281,7 @@ fn writes_nothing_to_another_cluster_or_without_the_old_values() {
     let (mut other, mut unsaved) = (Case::new(Vec::new()), Case::new(Vec::new()));
     other.restore.cluster_id = Some("c2".to_owned());
     unsaved.backup = Saved(Store::empty());
-    for (case, why) in [
-        (other, "belongs to cluster c1"),
-        (unsaved, "nothing could undo"),
-    ] {
+    for (case, why) in [(other, "belongs to cluster c1"), (unsaved, "nothing could undo")] {
         let (before, outcome) = (case.keys(), case.run(false).outcome);
         assert!(
             matches!(&outcome, Outcome::Failed { reason, .. } if reason.contains(why)),

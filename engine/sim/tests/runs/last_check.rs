@@ -46,14 +46,8 @@ async fn unguarded_plan(
 }
 
 async fn start(world: &Arc<SimWorld>, plan: Plan, initiator: Initiator) -> RunEnd {
-    let options = RunOptions {
-        initiator,
-        ..run_options()
-    };
-    execute(world.clone(), Box::new(MemoryJournal::new()), plan, options)
-        .await
-        .unwrap()
-        .end
+    let options = RunOptions { initiator, ..run_options() };
+    execute(world.clone(), Box::new(MemoryJournal::new()), plan, options).await.unwrap().end
 }
 
 fn world_of(cluster: &ClusterCase) -> Arc<SimWorld> {
@@ -66,10 +60,8 @@ fn world_of(cluster: &ClusterCase) -> Arc<SimWorld> {
 fn clusters_that_take_writes(mut model: Model) -> usize {
     let mut hosts: Vec<_> = model.hosts.keys().cloned().collect();
     hosts.retain(|host| model.put(host, "probe", "x"));
-    let ids: BTreeSet<_> = hosts
-        .iter()
-        .map(|host| model.running_member(host).unwrap().cluster_id)
-        .collect();
+    let ids: BTreeSet<_> =
+        hosts.iter().map(|host| model.running_member(host).unwrap().cluster_id).collect();
     ids.len()
 }
 
@@ -78,18 +70,14 @@ fn clusters_that_take_writes(mut model: Model) -> usize {
 fn a_short_inventory_never_leaves_two_clusters() {
     let faults: [(&str, Damage); 5] = [
         ("healthy", |_| {}),
-        ("etcd1 is stopped", |model| {
-            model.apply_event(&host(1), HostEvent::EtcdStops)
-        }),
+        ("etcd1 is stopped", |model| model.apply_event(&host(1), HostEvent::EtcdStops)),
         ("etcd1 is cut off from its peers", |model| {
             model.hosts.get_mut(&host(1)).unwrap().isolated = true
         }),
         ("etcd2 serves out of reach", |model| {
             model.hosts.get_mut(&host(2)).unwrap().reachable = false
         }),
-        ("etcd3 is off", |model| {
-            model.apply_event(&host(3), HostEvent::PowerLoss)
-        }),
+        ("etcd3 is off", |model| model.apply_event(&host(3), HostEvent::PowerLoss)),
     ];
     let mut refused_splits = 0;
     for (name, arguments) in [
@@ -122,27 +110,19 @@ fn a_short_inventory_never_leaves_two_clusters() {
             }
         }
     }
-    assert!(
-        refused_splits >= 30,
-        "only {refused_splits} runs got as far as the check"
-    );
+    assert!(refused_splits >= 30, "only {refused_splits} runs got as far as the check");
 }
 
 #[test]
 fn members_that_return_after_the_plan_stop_a_rebuild() {
-    let cluster = case(3, 3, |model| {
-        (2..=3).for_each(|n| model.apply_event(&host(n), HostEvent::PowerLoss))
-    });
+    let cluster =
+        case(3, 3, |model| (2..=3).for_each(|n| model.apply_event(&host(n), HostEvent::PowerLoss)));
     run(async {
         let world = world_of(&cluster);
-        let (plan, is_refused) = unguarded_plan(
-            &check_shipped("recover-majority"),
-            &json!({}),
-            &cluster,
-            &world,
-        )
-        .await
-        .unwrap();
+        let (plan, is_refused) =
+            unguarded_plan(&check_shipped("recover-majority"), &json!({}), &cluster, &world)
+                .await
+                .unwrap();
         assert!(!is_refused);
 
         world.edit(|model| (2..=3).for_each(|n| model.apply_event(&host(n), HostEvent::Recovery)));
@@ -155,19 +135,11 @@ fn members_that_return_after_the_plan_stop_a_rebuild() {
 #[test]
 fn only_an_operator_removes_a_working_leader() {
     let cluster = case(3, 3, |model| model.move_leader(&host(1)));
-    for (name, member) in [
-        ("replace", json!("etcd1")),
-        ("scale-down", json!(["etcd1"])),
-    ] {
+    for (name, member) in [("replace", json!("etcd1")), ("scale-down", json!(["etcd1"]))] {
         for initiator in [Initiator::Operator, Initiator::Repair] {
             run(async {
                 let world = world_of(&cluster);
-                let id = || {
-                    world
-                        .model()
-                        .running_member(&host(1))
-                        .map(|data| data.member_id)
-                };
+                let id = || world.model().running_member(&host(1)).map(|data| data.member_id);
                 let before = id();
                 let (plan, _) = unguarded_plan(
                     &check_shipped(name),
@@ -178,11 +150,7 @@ fn only_an_operator_removes_a_working_leader() {
                 .await
                 .unwrap();
                 let end = start(&world, plan, initiator).await;
-                assert_eq!(
-                    id() != before,
-                    initiator == Initiator::Operator,
-                    "{name}: {end:?}"
-                );
+                assert_eq!(id() != before, initiator == Initiator::Operator, "{name}: {end:?}");
             });
         }
     }

@@ -15,10 +15,7 @@ fn rebuild(members: usize, overrides: &[&str], loses_link: bool) -> RunEnd {
     let checked = check_shipped("recover-majority");
     let command = Command {
         arguments: [("survivor".to_owned(), "etcd1".into())].into(),
-        overrides: overrides
-            .iter()
-            .map(|name| ((*name).to_owned(), "a test".to_owned()))
-            .collect(),
+        overrides: overrides.iter().map(|name| ((*name).to_owned(), "a test".to_owned())).collect(),
         ..Command::new(&checked, &cluster.inventory)
     };
     run(async {
@@ -46,9 +43,7 @@ fn rebuild(members: usize, overrides: &[&str], loses_link: bool) -> RunEnd {
         let acknowledged = acknowledged.lock().unwrap();
         assert!(
             acknowledged.len() > 2
-                && acknowledged
-                    .iter()
-                    .all(|key| kept.contains_key(key.as_str())),
+                && acknowledged.iter().all(|key| kept.contains_key(key.as_str())),
             "{end:?}"
         );
         end
@@ -59,20 +54,13 @@ fn rebuild(members: usize, overrides: &[&str], loses_link: bool) -> RunEnd {
 fn a_rebuild_of_a_working_cluster_loses_no_write() {
     for members in [1, 3] {
         for overrides in [&["attested-dead"][..], &["attested-dead", "discard-data"]] {
-            assert_eq!(
-                rebuild(members, overrides, false),
-                RunEnd::Done { changed: true }
-            );
+            assert_eq!(rebuild(members, overrides, false), RunEnd::Done { changed: true });
         }
     }
 }
 
 #[test]
 fn no_override_covers_the_writes_that_a_survivor_misses_after_the_plan() {
-    let end = rebuild(
-        3,
-        &["attested-dead", "discard-data", "behind-another"],
-        true,
-    );
+    let end = rebuild(3, &["attested-dead", "discard-data", "behind-another"], true);
     assert!(matches!(end, RunEnd::RolledBack { .. }), "{end:?}");
 }

@@ -32,9 +32,7 @@ fn releases_all_locks_if_one_host_is_locked() {
                 .locks
                 .insert("prod".to_owned(), other_run());
             let world = SimWorld::new(before.clone());
-            let done = run_plan(&world, &MemoryJournal::new(), &plan)
-                .await
-                .unwrap();
+            let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
             let holder = "run `r0` of eve@ops2 since 2026-01-01T00:00:00Z".to_owned();
             assert_eq!(done.end, RunEnd::Locked { holder });
             assert_eq!(done.end.exit_code(), 7);
@@ -51,18 +49,14 @@ fn locks_other_clusters_on_the_same_hosts() {
         let mut plan = restart_plan(&specs(3), runbook_model::plan::Strategy::Parallel);
         plan.locks = [(host(2), ["events".to_owned()].into())].into();
         let world = SimWorld::new(before.clone());
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         assert_no_locks(&world.model());
 
         let held = before.hosts.get_mut(&host(2)).unwrap();
         held.locks.insert("events".to_owned(), other_run());
         let world = SimWorld::new(before.clone());
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end.exit_code(), 7);
         assert_eq!(world.model().image(), before.image());
     });
@@ -80,11 +74,7 @@ fn a_run_that_changes_nothing_takes_no_lock() {
                 step.requires.clear();
                 step.ensures.clear();
                 let actions = step.work.iter_mut().flat_map(|w| &mut w.actions);
-                actions.for_each(|a| {
-                    a.change = Change::None {
-                        found: "so".to_owned(),
-                    }
-                });
+                actions.for_each(|a| a.change = Change::None { found: "so".to_owned() });
             }
         }
         plan.items.retain(|item| matches!(item, PlanItem::Step(_)));
@@ -108,10 +98,7 @@ fn only_one_of_two_simultaneous_runs_continues() {
         second.run = "r2".to_owned();
         let world = SimWorld::new(before);
         let (one, two) = (MemoryJournal::new(), MemoryJournal::new());
-        let (a, b) = tokio::join!(
-            run_plan(&world, &one, &first),
-            run_plan(&world, &two, &second)
-        );
+        let (a, b) = tokio::join!(run_plan(&world, &one, &first), run_plan(&world, &two, &second));
         let mut codes = [a.unwrap().end.exit_code(), b.unwrap().end.exit_code()];
         codes.sort_unstable();
         assert_eq!(codes, [0, 7]);
@@ -127,14 +114,10 @@ fn a_killed_run_keeps_its_lock_until_it_is_resumed() {
         let plan = restore_plan(&specs(3), &before);
         let world = SimWorld::new(before);
         let journal = MemoryJournal::new();
-        run_plan(&world, &journal.killed_at(30, true), &plan)
-            .await
-            .unwrap_err();
+        run_plan(&world, &journal.killed_at(30, true), &plan).await.unwrap_err();
         let mut second = plan.clone();
         second.run = "r2".to_owned();
-        let refused = run_plan(&world, &MemoryJournal::new(), &second)
-            .await
-            .unwrap();
+        let refused = run_plan(&world, &MemoryJournal::new(), &second).await.unwrap();
         assert_eq!(refused.end.exit_code(), 7);
         let done = resume_run(&world, &journal).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
@@ -150,25 +133,15 @@ fn a_run_that_loses_its_lock_stops_without_undo() {
         let before = cluster(3);
         let plan = restore_plan(&specs(3), &before);
         let world = SimWorld::new(before);
-        let when = OrderRef {
-            host: host(1),
-            step: 1,
-            undo: false,
-        };
+        let when = OrderRef { host: host(1), step: 1, undo: false };
         world.on(Trigger::OrderEnds(when), |model| {
             for host in model.hosts.values_mut() {
                 host.locks.insert("prod".to_owned(), other_run());
             }
         });
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         // Not `Locked`, which says that the run never started.
-        assert!(
-            matches!(done.end, RunEnd::LockLost { .. }),
-            "{:?}",
-            done.end
-        );
+        assert!(matches!(done.end, RunEnd::LockLost { .. }), "{:?}", done.end);
         assert_eq!(done.end.exit_code(), 7);
         assert!(world.model().log.iter().all(|e| e.step == 1 && !e.undo));
     });
@@ -188,17 +161,11 @@ fn locks_a_host_that_is_reachable_again() {
                 step.on_unreachable = runbook_model::plan::OnUnreachable::Wait { limit_ms: 60_000 };
             }
         }
-        let when = OrderRef {
-            host: host(1),
-            step: 1,
-            undo: false,
-        };
+        let when = OrderRef { host: host(1), step: 1, undo: false };
         world.on(Trigger::OrderEnds(when), |model| {
             model.hosts.get_mut(&host(2)).unwrap().reachable = true
         });
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
     });
 }
@@ -216,16 +183,13 @@ fn refuses_a_second_run_on_this_machine_at_once() {
         let mut options = run_setup().options;
         options.local_lock = Some(runs.clone());
         let ledger = Box::new(runs.create(RUN).unwrap());
-        let refused = execute(Arc::new(world.clone()), ledger, plan, options.clone())
-            .await
-            .unwrap();
+        let refused =
+            execute(Arc::new(world.clone()), ledger, plan, options.clone()).await.unwrap();
         assert_eq!(refused.end.exit_code(), 7);
         assert_eq!(world.model().image(), before.image());
         drop(held);
         let (journal, records) = runs.open(RUN).unwrap();
-        let done = resume(Arc::new(world), Box::new(journal), &records, options)
-            .await
-            .unwrap();
+        let done = resume(Arc::new(world), Box::new(journal), &records, options).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         // The journal on disk gives the same state.
         assert_eq!(RunState::fold(&runs.read(RUN).unwrap()), done.state);
@@ -238,30 +202,14 @@ fn unlock_releases_only_the_locks_of_the_named_run() {
     run(async {
         let mut before = cluster(3);
         let plan = restore_plan(&specs(3), &before);
-        before
-            .hosts
-            .get_mut(&host(3))
-            .unwrap()
-            .locks
-            .insert("prod".to_owned(), other_run());
+        before.hosts.get_mut(&host(3)).unwrap().locks.insert("prod".to_owned(), other_run());
         let world = SimWorld::new(before);
         let journal = MemoryJournal::new();
         let mut stale = plan.clone();
         stale.run = "r0".to_owned();
-        assert_eq!(
-            run_plan(&world, &journal, &plan)
-                .await
-                .unwrap()
-                .end
-                .exit_code(),
-            7
-        );
+        assert_eq!(run_plan(&world, &journal, &plan).await.unwrap().end.exit_code(), 7);
         unlock(Arc::new(world.clone()), &plan).await;
-        assert_eq!(
-            world.model().hosts[&host(3)].locks.len(),
-            1,
-            "another run's lock"
-        );
+        assert_eq!(world.model().hosts[&host(3)].locks.len(), 1, "another run's lock");
         unlock(Arc::new(world.clone()), &stale).await;
         assert_no_locks(&world.model());
     });

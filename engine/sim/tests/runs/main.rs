@@ -1,9 +1,6 @@
 //! Runs in a simulated world, with every kind of fault that the simulator can inject.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that cannot build its case fails"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that cannot build its case fails")]
 
 mod advice;
 mod basics;

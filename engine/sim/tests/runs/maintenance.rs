@@ -17,15 +17,8 @@ const QUOTA: u64 = 16 << 20;
 
 fn change_step(number: usize, change: ClusterChange, on: &HostName) -> PlanItem {
     let through = members(&specs(3));
-    let change = Action::ChangeCluster {
-        change,
-        cluster_id: None,
-        through,
-    };
-    let work = vec![HostWork {
-        host: on.clone(),
-        actions: vec![action(change, vec![])],
-    }];
+    let change = Action::ChangeCluster { change, cluster_id: None, through };
+    let work = vec![HostWork { host: on.clone(), actions: vec![action(change, vec![])] }];
     PlanItem::Step(Box::new(step(number, "Change", Strategy::Parallel, work)))
 }
 
@@ -51,24 +44,16 @@ async fn status(world: &SimWorld, number: usize) -> Result<MemberStatus, SilentC
 /// Compacts, defragments one member after the other (the leader last, after it has handed over
 /// leadership), and clears the alarms.
 fn maintenance_plan() -> Plan {
-    let compact = ClusterChange::Compact {
-        keep: 1,
-        all_above: None,
-    };
+    let compact = ClusterChange::Compact { keep: 1, all_above: None };
     let mut items = vec![change_step(1, compact, &host(1))];
     for (at, number) in [2, 3, 1].into_iter().enumerate() {
         let member = host(number);
-        let defragment = ClusterChange::Defragment {
-            member: member.clone(),
-            above: 1 << 20,
-        };
+        let defragment = ClusterChange::Defragment { member: member.clone(), above: 1 << 20 };
         items.push(change_step(2 + at, defragment, &member));
     }
     for number in 1..=3 {
         let member = host(number);
-        let disarm = ClusterChange::DisarmNospace {
-            member: member.clone(),
-        };
+        let disarm = ClusterChange::DisarmNospace { member: member.clone() };
         items.push(change_step(4 + number, disarm, &member));
     }
     plan(&specs(3), items)
@@ -82,15 +67,10 @@ fn frees_space_in_a_full_cluster() {
         assert!(!before.alarms.is_empty());
         world.edit(|model| {
             let refused = model.write(&host(2), "a", Some("small")).unwrap_err();
-            assert_eq!(
-                refused.to_string(),
-                "etcdserver: mvcc: database space exceeded"
-            );
+            assert_eq!(refused.to_string(), "etcdserver: mvcc: database space exceeded");
             model.write(&host(2), "colour", None).unwrap();
         });
-        let done = run_plan(&world, &MemoryJournal::new(), &maintenance_plan())
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &maintenance_plan()).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         for number in 1..=3 {
             let after = status(&world, number).await.unwrap();
@@ -121,13 +101,8 @@ fn any_member_clears_the_alarm_that_another_has_raised() {
 
     run(async {
         let world = SimWorld::new(model);
-        let plan = Command::new(&checked, &cluster.inventory)
-            .plan(&world)
-            .await
-            .unwrap();
-        run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let plan = Command::new(&checked, &cluster.inventory).plan(&world).await.unwrap();
+        run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         world.edit(|model| model.write(&host(3), "a", Some("small")).unwrap());
     });
 }

@@ -26,11 +26,7 @@ fn with_spare_host(n: usize) -> Model {
 }
 
 fn change_action(change: ClusterChange, through: &[HostName]) -> Action {
-    Action::ChangeCluster {
-        change,
-        cluster_id: None,
-        through: through.to_vec(),
-    }
+    Action::ChangeCluster { change, cluster_id: None, through: through.to_vec() }
 }
 
 fn add_member(number: usize, learner: bool, through: &[HostName]) -> PlannedAction {
@@ -44,11 +40,7 @@ fn add_member(number: usize, learner: bool, through: &[HostName]) -> PlannedActi
         },
         through,
     );
-    let add = ClusterChange::AddMember {
-        name: spec.name,
-        peer_urls,
-        learner,
-    };
+    let add = ClusterChange::AddMember { name: spec.name, peer_urls, learner };
     action(change_action(add, through), vec![undo])
 }
 
@@ -70,9 +62,7 @@ fn scale_up(n: usize) -> Plan {
             content: content.into(),
             access: access(0o644),
         };
-        let undo = Action::PutBack {
-            path: path.to_owned(),
-        };
+        let undo = Action::PutBack { path: path.to_owned() };
         action(write_file, vec![undo])
     };
     let config = config_text(&new, &initial_cluster(&all), "first", "existing");
@@ -80,10 +70,7 @@ fn scale_up(n: usize) -> Plan {
         write("/etc/systemd/system/etcd.service", unit_text(&new)),
         write(&new.config, config),
     ];
-    let start = action(
-        service(ServiceState::Running),
-        vec![service(ServiceState::Stopped)],
-    );
+    let start = action(service(ServiceState::Running), vec![service(ServiceState::Stopped)]);
     let promote = ClusterChange::PromoteMember {
         member: new.host.clone(),
         peer_urls: vec![new.peer_url()],
@@ -93,21 +80,14 @@ fn scale_up(n: usize) -> Plan {
         4,
         "Promote",
         Strategy::Parallel,
-        work_on(
-            new.host.clone(),
-            vec![action(change_action(promote, &through), vec![])],
-        ),
+        work_on(new.host.clone(), vec![action(change_action(promote, &through), vec![])]),
     );
     promoted.ensures.push(healthy(&all, 60));
     let host = || new.host.clone();
     plan(
         &all,
         vec![
-            step_item(
-                1,
-                "Add",
-                work_on(host(), vec![add_member(n + 1, true, &through)]),
-            ),
+            step_item(1, "Add", work_on(host(), vec![add_member(n + 1, true, &through)])),
             step_item(2, "Configure", work_on(host(), configure)),
             step_item(3, "Start", work_on(host(), vec![start])),
             PlanItem::Step(Box::new(promoted)),
@@ -157,37 +137,20 @@ fn promotes_a_learner_only_after_it_caught_up() {
         let plan = scale_up(3);
         let started = tokio::time::Instant::now();
         world.on(
-            runbook_sim::Trigger::OrderEnds(OrderRef {
-                host: host(4),
-                step: 3,
-                undo: false,
-            }),
+            runbook_sim::Trigger::OrderEnds(OrderRef { host: host(4), step: 3, undo: false }),
             |model| {
                 let id = model.running_member(&host(4)).unwrap().member_id;
-                assert!(
-                    model
-                        .running_member(&host(4))
-                        .unwrap()
-                        .store
-                        .keys
-                        .is_empty()
-                );
+                assert!(model.running_member(&host(4)).unwrap().store.keys.is_empty());
                 assert_eq!(
                     model.member_promote(&host(1), id).unwrap_err().to_string(),
                     "etcdserver: can only promote a learner member which is in sync with leader"
                 );
             },
         );
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         assert_eq!(member_list(&world.model(), &host(1)), voters(4));
-        assert!(
-            started.elapsed().as_millis() > 500,
-            "{:?}",
-            started.elapsed()
-        );
+        assert!(started.elapsed().as_millis() > 500, "{:?}", started.elapsed());
     });
 }
 
@@ -204,37 +167,20 @@ fn adding_two_voters_costs_a_single_member_its_quorum() {
         let mut plan = plan(
             &specs(3),
             vec![
-                step_item(
-                    1,
-                    "Add",
-                    work_on(host(2), vec![add_member(2, false, &through)]),
-                ),
-                step_item(
-                    2,
-                    "Add",
-                    work_on(host(3), vec![add_member(3, false, &through)]),
-                ),
+                step_item(1, "Add", work_on(host(2), vec![add_member(2, false, &through)])),
+                step_item(2, "Add", work_on(host(3), vec![add_member(3, false, &through)])),
             ],
         );
         plan.on_failure = OnFailure::Pause;
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
-        let RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        } = done.end
-        else {
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
+        let RunEnd::Failed { reason: StopReason::Failure(reason) } = done.end else {
             panic!("{:?}", done.end)
         };
         assert!(reason.contains("`etcd1` has no leader"), "{reason}");
         let mut after = world.model();
         let by: Vec<_> = after.quorum_losses.iter().map(|l| l.by.clone()).collect();
         assert_eq!(by.len(), 1);
-        assert_eq!(
-            by[0].as_ref().map(|d| d.step),
-            Some(1),
-            "the first addition costs quorum"
-        );
+        assert_eq!(by[0].as_ref().map(|d| d.step), Some(1), "the first addition costs quorum");
         assert!(!after.put(&host(1), "colour", "blue"));
         let again = after.member_add(&host(1), &["http://198.18.0.9:2380".to_owned()], false);
         assert_eq!(
@@ -254,9 +200,7 @@ fn a_cluster_can_have_one_learner_without_a_vote() {
                 |model: &mut Model, url: &str| model.member_add(&host(1), &[url.to_owned()], true);
             add_learner(model, "http://198.18.0.8:2380").unwrap();
             assert_eq!(
-                add_learner(model, "http://198.18.0.9:2380")
-                    .unwrap_err()
-                    .to_string(),
+                add_learner(model, "http://198.18.0.9:2380").unwrap_err().to_string(),
                 "etcdserver: too many learner members in cluster"
             );
             assert!(model.put(&host(1), "colour", "blue"));
@@ -272,10 +216,7 @@ fn remove_plan(number: usize, through: &[HostName]) -> Plan {
         id: None,
         peer_urls: vec![spec.peer_url()],
     };
-    let work = work_on(
-        spec.host,
-        vec![action(change_action(remove, through), vec![])],
-    );
+    let work = work_on(spec.host, vec![action(change_action(remove, through), vec![])]);
     let mut plan = plan(&specs(3), vec![step_item(1, "Remove", work)]);
     plan.on_failure = OnFailure::Pause;
     plan
@@ -289,9 +230,7 @@ fn another_member_leads_after_the_leader_is_removed() {
         assert_eq!(leader, host(1));
         let world = SimWorld::new(before);
         let mut plan = remove_plan(1, &[host(2), host(3)]);
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         let mut after = world.model();
         assert!(after.running_member(&host(1)).is_none());
@@ -306,9 +245,7 @@ fn another_member_leads_after_the_leader_is_removed() {
         // The same again changes nothing.
         plan.run = "r2".to_owned();
         let world = SimWorld::new(after);
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: false });
     });
 }
@@ -331,10 +268,7 @@ fn etcd_refuses_a_removal_that_would_cost_quorum() {
         })
         .await
         .unwrap();
-        let RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        } = done.end
-        else {
+        let RunEnd::Failed { reason: StopReason::Failure(reason) } = done.end else {
             panic!("{:?}", done.end)
         };
         assert!(reason.contains("etcdserver: unhealthy cluster"), "{reason}");
@@ -374,12 +308,7 @@ fn comparable_state(model: &Model) -> Vec<impl PartialEq + std::fmt::Debug + use
     let of = |(name, host): (&HostName, &runbook_sim::SimHost)| {
         let member = model.running_member(name);
         let member = member.map(|m| (m.cluster_id, m.store.clone(), m.db_size));
-        (
-            name.clone(),
-            host.files.clone(),
-            member,
-            member_list(model, name),
-        )
+        (name.clone(), host.files.clone(), member, member_list(model, name))
     };
     model.hosts.iter().map(of).collect()
 }
@@ -415,16 +344,10 @@ fn removes_a_new_member_if_it_fails_to_start() {
         run(async {
             let before = with_spare_host(3);
             let world = SimWorld::new(before.clone());
-            let order = OrderRef {
-                host: host(4),
-                step: failing,
-                undo: false,
-            };
+            let order = OrderRef { host: host(4), step: failing, undo: false };
             world.inject(order, Fault::Fails { action: 0 });
             let plan = scale_up(3);
-            let done = run_plan(&world, &MemoryJournal::new(), &plan)
-                .await
-                .unwrap();
+            let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
             assert_eq!(done.end.exit_code(), 5, "{:?}", done.end);
             let after = world.model();
             assert_eq!(member_list(&after, &host(1)), voters(3));
@@ -443,11 +366,7 @@ fn adds_a_member_only_once_if_the_answer_is_lost() {
         run(async {
             let world = SimWorld::new(with_spare_host(3));
             for step in [1, 4] {
-                let order = OrderRef {
-                    host: host(4),
-                    step,
-                    undo: false,
-                };
+                let order = OrderRef { host: host(4), step, undo: false };
                 world.inject(order, fault.clone());
             }
             let journal = MemoryJournal::new();
@@ -488,8 +407,5 @@ fn records_members_that_others_cannot_reach() {
         spec.peer_scheme = Some(Scheme::Https);
     }
     let mut model = Model::formed(&secure, &store());
-    assert_eq!(
-        unreachable_after_move(&mut model, plain),
-        Vec::<String>::new()
-    );
+    assert_eq!(unreachable_after_move(&mut model, plain), Vec::<String>::new());
 }

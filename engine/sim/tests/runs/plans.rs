@@ -50,21 +50,14 @@ pub fn action(action: Action, undo: Vec<Action>) -> PlannedAction {
     PlannedAction {
         summary: format!("{action:?}").chars().take(20).collect(),
         action,
-        change: Change::Changes {
-            summary: String::new(),
-            diff: None,
-            unstored_diff: None,
-        },
+        change: Change::Changes { summary: String::new(), diff: None, unstored_diff: None },
         undo,
         place: Place::default(),
     }
 }
 
 pub fn read_only(reading: Action) -> PlannedAction {
-    PlannedAction {
-        change: Change::Reads,
-        ..action(reading, vec![])
-    }
+    PlannedAction { change: Change::Reads, ..action(reading, vec![]) }
 }
 
 pub fn step(number: usize, title: &str, strategy: Strategy, work: Vec<HostWork>) -> PlanStep {
@@ -84,11 +77,7 @@ pub fn step(number: usize, title: &str, strategy: Strategy, work: Vec<HostWork>)
         ensures: vec![],
         work,
         skipped: None,
-        quorum_after: Quorum {
-            voters: 0,
-            healthy: 0,
-            unknown: 0,
-        },
+        quorum_after: Quorum { voters: 0, healthy: 0, unknown: 0 },
     }
 }
 
@@ -119,11 +108,7 @@ pub fn plan(specs: &BTreeMap<HostName, MemberSpec>, items: Vec<PlanItem>) -> Pla
         parameters: vec![],
         targets: BTreeMap::new(),
         members: specs.clone(),
-        quorum_before: Quorum {
-            voters: specs.len(),
-            healthy: specs.len(),
-            unknown: 0,
-        },
+        quorum_before: Quorum { voters: specs.len(), healthy: specs.len(), unknown: 0 },
         locks: BTreeMap::new(),
         converged: None,
         requires: vec![],
@@ -157,11 +142,7 @@ pub fn members(specs: &BTreeMap<HostName, MemberSpec>) -> Vec<HostName> {
 
 pub fn healthy(specs: &BTreeMap<HostName, MemberSpec>, within_s: u64) -> PlannedGuard {
     let members = members(specs);
-    guard(
-        "cluster-healthy(members)",
-        Guard::ClusterHealthy { members },
-        Some(within_s * 1000),
-    )
+    guard("cluster-healthy(members)", Guard::ClusterHealthy { members }, Some(within_s * 1000))
 }
 
 pub fn on_each(
@@ -170,18 +151,13 @@ pub fn on_each(
 ) -> Vec<HostWork> {
     specs
         .values()
-        .map(|spec| HostWork {
-            host: spec.host.clone(),
-            actions: actions(spec),
-        })
+        .map(|spec| HostWork { host: spec.host.clone(), actions: actions(spec) })
         .collect()
 }
 
 /// Restarts the members, the leader last.
 pub fn restart_plan(specs: &BTreeMap<HostName, MemberSpec>, strategy: Strategy) -> Plan {
-    let work = on_each(specs, |_| {
-        vec![action(service(ServiceState::Restarted), vec![])]
-    });
+    let work = on_each(specs, |_| vec![action(service(ServiceState::Restarted), vec![])]);
     let mut restart = step(1, "Restart etcd", strategy, work);
     restart.leader_last = true;
     restart.ensures.push(healthy(specs, 60));
@@ -199,28 +175,19 @@ pub fn change_plan(specs: &BTreeMap<HostName, MemberSpec>) -> Plan {
             access: access(0o644),
         };
         let restart = || service(ServiceState::Restarted);
-        vec![
-            action(write, vec![Action::PutBack { path }]),
-            action(restart(), vec![restart()]),
-        ]
+        vec![action(write, vec![Action::PutBack { path }]), action(restart(), vec![restart()])]
     });
     let change = step(1, "Change", Strategy::Rolling { batch: 1 }, work);
     plan(specs, vec![PlanItem::Step(Box::new(change))])
 }
 
 pub fn initial_cluster(specs: &BTreeMap<HostName, MemberSpec>) -> String {
-    let pairs: Vec<_> = specs
-        .values()
-        .map(|s| format!("{}={}", s.name, s.peer_url()))
-        .collect();
+    let pairs: Vec<_> = specs.values().map(|s| format!("{}={}", s.name, s.peer_url())).collect();
     pairs.join(",")
 }
 
 pub fn access(mode: u32) -> Access {
-    Access {
-        mode,
-        ..Access::default()
-    }
+    Access { mode, ..Access::default() }
 }
 
 /// Bootstraps a cluster, all members at once.
@@ -233,9 +200,7 @@ pub fn deploy_plan(specs: &BTreeMap<HostName, MemberSpec>) -> Plan {
                 content: content.into(),
                 access: access(0o644),
             };
-            let undo = Action::PutBack {
-                path: path.to_owned(),
-            };
+            let undo = Action::PutBack { path: path.to_owned() };
             action(made, vec![undo])
         };
         vec![
@@ -251,18 +216,11 @@ pub fn deploy_plan(specs: &BTreeMap<HostName, MemberSpec>) -> Plan {
     start.ensures.push(healthy(specs, 60));
     start.ensures.push(guard(
         "writable(members)",
-        Guard::Writable {
-            members: members(specs),
-        },
+        Guard::Writable { members: members(specs) },
         Some(30_000),
     ));
     let items = vec![
-        PlanItem::Step(Box::new(step(
-            1,
-            "Configure",
-            Strategy::Parallel,
-            configure,
-        ))),
+        PlanItem::Step(Box::new(step(1, "Configure", Strategy::Parallel, configure))),
         PlanItem::Step(Box::new(start)),
     ];
     plan(specs, items)
@@ -294,11 +252,7 @@ pub fn run_setup() -> RunSetup {
         ask_to_continue: None,
         overrides: [].into(),
     };
-    RunSetup {
-        options,
-        stop,
-        events,
-    }
+    RunSetup { options, stop, events }
 }
 
 pub async fn run_plan(
@@ -307,13 +261,7 @@ pub async fn run_plan(
     plan: &Plan,
 ) -> Result<FinishedRun, RunError> {
     let journal = Box::new(journal.clone());
-    execute(
-        Arc::new(world.clone()),
-        journal,
-        plan.clone(),
-        run_setup().options,
-    )
-    .await
+    execute(Arc::new(world.clone()), journal, plan.clone(), run_setup().options).await
 }
 
 pub async fn resume_run(
@@ -336,13 +284,7 @@ pub async fn resume_with(
 pub async fn roll_back(world: &SimWorld, journal: &MemoryJournal) -> Result<FinishedRun, RunError> {
     let records: Vec<Record> = journal.records();
     let ledger = Box::new(journal.clone());
-    rollback(
-        Arc::new(world.clone()),
-        ledger,
-        &records,
-        run_setup().options,
-    )
-    .await
+    rollback(Arc::new(world.clone()), ledger, &records, run_setup().options).await
 }
 
 /// Checks that each action was carried out at most once.

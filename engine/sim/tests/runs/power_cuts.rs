@@ -26,10 +26,7 @@ fn plan_shipped(shipped: &Shipped) -> (Model, Plan) {
         inventory = (shipped.start).inventory(&format!("pki_dir={}", pki.path().display()));
     }
     let checked = check_shipped(shipped.name);
-    let command = Command {
-        arguments: shipped.arguments(),
-        ..Command::new(&checked, &inventory)
-    };
+    let command = Command { arguments: shipped.arguments(), ..Command::new(&checked, &inventory) };
     run(async {
         let world = SimWorld::new(model);
         let plan = command.plan(&world).await.unwrap();

@@ -24,11 +24,7 @@ fn measure_plan(overridden: Option<&str>) -> Plan {
     let mut check = step(2, "Check", Strategy::Parallel, vec![]);
     let mut fast = guard(
         "fsync-within(members, 10ms)",
-        Guard::FsyncWithin {
-            members: members(&specs),
-            limit_ms: 10,
-            run: RUN.to_owned(),
-        },
+        Guard::FsyncWithin { members: members(&specs), limit_ms: 10, run: RUN.to_owned() },
         None,
     );
     fast.overridden = overridden.map(str::to_owned);
@@ -55,13 +51,9 @@ async fn run_to_end(model: Model, plan: &Plan) -> RunEnd {
 fn a_step_without_verbs_checks_its_guards() {
     run(async {
         let done = RunEnd::Done { changed: false };
-        assert_eq!(
-            run_to_end(with_slow_disk(10_000), &measure_plan(None)).await,
-            done
-        );
-        let RunEnd::Refused {
-            reason: StopReason::Failure(reason),
-        } = run_to_end(with_slow_disk(10_010), &measure_plan(None)).await
+        assert_eq!(run_to_end(with_slow_disk(10_000), &measure_plan(None)).await, done);
+        let RunEnd::Refused { reason: StopReason::Failure(reason) } =
+            run_to_end(with_slow_disk(10_010), &measure_plan(None)).await
         else {
             panic!("a slow disk passes");
         };
@@ -95,18 +87,14 @@ fn pod_action(state: ServiceState) -> Action {
 
 fn manifests(model: &Model, host: &HostName) -> Vec<String> {
     let files = model.hosts[host].files.keys();
-    files
-        .filter(|path| path.starts_with("/etc/kubernetes/"))
-        .cloned()
-        .collect()
+    files.filter(|path| path.starts_with("/etc/kubernetes/")).cloned().collect()
 }
 
 fn with_manifests() -> Model {
     let mut model = cluster(3);
     let some_file = model.hosts[&host(1)].files.values().next().cloned();
     for host in model.hosts.values_mut() {
-        host.files
-            .insert(MANIFEST.to_owned(), some_file.clone().unwrap());
+        host.files.insert(MANIFEST.to_owned(), some_file.clone().unwrap());
     }
     model
 }
@@ -124,17 +112,12 @@ fn members_in_static_pods_start_one_after_the_other() {
         });
         let start = PlanItem::Step(Box::new(step(1, "Start", Strategy::Parallel, work)));
         let (world, journal) = (SimWorld::new(with_manifests()), MemoryJournal::new());
-        run_plan(&world, &journal, &plan(&specs, vec![start]))
-            .await
-            .unwrap();
-        let order = journal
-            .records()
-            .into_iter()
-            .filter_map(|record| match record.event {
-                Event::WorkIntended { .. } => Some('('),
-                Event::WorkEnded { .. } => Some(')'),
-                _ => None,
-            });
+        run_plan(&world, &journal, &plan(&specs, vec![start])).await.unwrap();
+        let order = journal.records().into_iter().filter_map(|record| match record.event {
+            Event::WorkIntended { .. } => Some('('),
+            Event::WorkEnded { .. } => Some(')'),
+            _ => None,
+        });
         assert_eq!(order.collect::<String>(), "()()()");
     });
 }
@@ -144,30 +127,18 @@ fn an_undo_restarts_a_static_pod_after_its_files_are_back() {
     run(async {
         let specs = specs(3);
         let path = "/etc/kubernetes/pki/etcd/ca.crt".to_owned();
-        let write = Action::WriteFile {
-            path: path.clone(),
-            content: "new".into(),
-            access: access(0o644),
-        };
-        let undo = [
-            Action::PutBack { path },
-            pod_action(ServiceState::Restarted),
-        ];
+        let write =
+            Action::WriteFile { path: path.clone(), content: "new".into(), access: access(0o644) };
+        let undo = [Action::PutBack { path }, pod_action(ServiceState::Restarted)];
         let work = on_each(&specs, |_| {
             let [put_back, restart] = undo.clone();
-            vec![
-                action(write.clone(), vec![put_back]),
-                action(restart.clone(), vec![restart]),
-            ]
+            vec![action(write.clone(), vec![put_back]), action(restart.clone(), vec![restart])]
         });
         let change = step(1, "Change", Strategy::Parallel, work);
         let plan = plan(&specs, vec![PlanItem::Step(Box::new(change.clone()))]);
         let (world, journal) = (SimWorld::new(with_manifests()), MemoryJournal::new());
         let done = run_plan(&world, &journal, &plan).await.unwrap();
-        assert_eq!(
-            runbook_run::undo_actions(&plan, &change, &host(1), &done.state),
-            undo
-        );
+        assert_eq!(runbook_run::undo_actions(&plan, &change, &host(1), &done.state), undo);
     });
 }
 
@@ -176,10 +147,7 @@ fn a_rollback_restores_all_static_pods() {
     run(async {
         let (specs, model) = (specs(3), with_manifests());
         let stop = on_each(&specs, |_| {
-            vec![action(
-                pod_action(ServiceState::Stopped),
-                vec![pod_action(ServiceState::Running)],
-            )]
+            vec![action(pod_action(ServiceState::Stopped), vec![pod_action(ServiceState::Running)])]
         });
         // Fails, because the archive was never uploaded.
         let fail = on_each(&specs, |_| {
@@ -191,31 +159,18 @@ fn a_rollback_restores_all_static_pods() {
             };
             vec![action(archive, vec![])]
         });
-        let stop = PlanItem::Step(Box::new(step(
-            1,
-            "Stop API servers",
-            Strategy::Parallel,
-            stop,
-        )));
+        let stop = PlanItem::Step(Box::new(step(1, "Stop API servers", Strategy::Parallel, stop)));
         let stop_only = plan(&specs, vec![stop.clone()]);
         let world = SimWorld::new(model.clone());
-        run_plan(&world, &MemoryJournal::new(), &stop_only)
-            .await
-            .unwrap();
+        run_plan(&world, &MemoryJournal::new(), &stop_only).await.unwrap();
         let moved_manifest = "/etc/kubernetes/manifests.runbook-r1/kube-apiserver.yaml";
         assert_eq!(manifests(&world.model(), &host(2)), [moved_manifest]);
 
         let fail = PlanItem::Step(Box::new(step(2, "Fail", Strategy::Parallel, fail)));
         let world = SimWorld::new(model.clone());
         let stop_and_fail = plan(&specs, vec![stop, fail]);
-        let done = run_plan(&world, &MemoryJournal::new(), &stop_and_fail)
-            .await
-            .unwrap();
-        assert!(
-            matches!(done.end, RunEnd::RolledBack { .. }),
-            "{:?}",
-            done.end
-        );
+        let done = run_plan(&world, &MemoryJournal::new(), &stop_and_fail).await.unwrap();
+        assert!(matches!(done.end, RunEnd::RolledBack { .. }), "{:?}", done.end);
         assert_unchanged(&world.model(), &model);
         assert_nothing_twice(&world.model());
     });
@@ -227,11 +182,7 @@ fn refuses_a_run_if_a_firewall_drops_packets_in_one_direction() {
         let specs = specs(3);
         let mut path_check = plan(&specs, vec![]);
         let members = members(&specs);
-        let open = guard(
-            "peers-reachable(members)",
-            Guard::PeersReachable { members },
-            None,
-        );
+        let open = guard("peers-reachable(members)", Guard::PeersReachable { members }, None);
         path_check.requires.push(open);
         let done = RunEnd::Done { changed: false };
         assert_eq!(run_to_end(cluster(3), &path_check).await, done);
@@ -241,9 +192,8 @@ fn refuses_a_run_if_a_firewall_drops_packets_in_one_direction() {
         let mut with_firewall = bare;
         let own = with_firewall.hosts.get_mut(&host(1)).unwrap();
         own.dropped_by.insert(host(3));
-        let RunEnd::Refused {
-            reason: StopReason::Failure(reason),
-        } = run_to_end(with_firewall, &path_check).await
+        let RunEnd::Refused { reason: StopReason::Failure(reason) } =
+            run_to_end(with_firewall, &path_check).await
         else {
             panic!("a dropped path passes");
         };
@@ -262,10 +212,7 @@ fn a_warning_does_not_stop_the_run() {
         let mut compare = step(1, "Compare the API servers", Strategy::Parallel, vec![]);
         let mut same_endpoints = guard(
             "etcd-servers-match(apis, members)",
-            Guard::EtcdServersMatch {
-                apis: vec![host(1)],
-                members: members(&specs),
-            },
+            Guard::EtcdServersMatch { apis: vec![host(1)], members: members(&specs) },
             None,
         );
         same_endpoints.warn_only = true;
@@ -286,11 +233,7 @@ fn a_warning_does_not_stop_the_run() {
                 .records()
                 .into_iter()
                 .filter_map(|r| match r.event {
-                    Event::GuardChecked {
-                        step: Some(1),
-                        verdict,
-                        ..
-                    } => Some(verdict),
+                    Event::GuardChecked { step: Some(1), verdict, .. } => Some(verdict),
                     _ => None,
                 })
                 .collect();

@@ -29,18 +29,11 @@ fn rehearsal(before: &Model) -> Plan {
 }
 
 fn order(number: usize, step: usize) -> OrderRef {
-    OrderRef {
-        host: host(number),
-        step,
-        undo: false,
-    }
+    OrderRef { host: host(number), step, undo: false }
 }
 
 fn assert_nothing_left(after: &Model, before: &Model, context: &str) {
-    assert!(
-        after.image() == before.image(),
-        "{context}: something is left"
-    );
+    assert!(after.image() == before.image(), "{context}: something is left");
     assert_unchanged(after, before);
 }
 
@@ -50,9 +43,7 @@ fn a_rehearsal_leaves_every_host_as_it_was() {
         let before = cluster(3);
         let world = SimWorld::new(before.clone());
         let plan = rehearsal(&before);
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         assert_nothing_left(&world.model(), &before, "done");
         let copies = world.model().log.iter().filter(|e| e.step == 6).count();
@@ -84,10 +75,7 @@ fn a_killed_rehearsal_can_be_cleaned_up() {
             let killed = run_plan(&world, &journal.killed_at(kill_at, true), &plan).await;
             assert!(matches!(killed, Err(RunError::Journal(_))), "at {kill_at}");
             match roll_back(&world, &journal.reopen()).await {
-                Ok(done) => assert!(
-                    matches!(done.end, RunEnd::RolledBack { .. }),
-                    "at {kill_at}"
-                ),
+                Ok(done) => assert!(matches!(done.end, RunEnd::RolledBack { .. }), "at {kill_at}"),
                 // Nothing was started yet: only the locks have to be released.
                 Err(RunError::AlreadyEnded { .. }) => {
                     let world = Arc::new(world.clone());
@@ -111,15 +99,9 @@ fn a_failed_rehearsal_cleans_up() {
                 run(async {
                     let world = SimWorld::new(before.clone());
                     world.inject(order(number, step.number), Fault::Fails { action });
-                    let done = run_plan(&world, &MemoryJournal::new(), &plan)
-                        .await
-                        .unwrap();
+                    let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
                     let context = format!("step {}, host {number}, action {action}", step.number);
-                    assert!(
-                        matches!(done.end.exit_code(), 2 | 5),
-                        "{context}: {:?}",
-                        done.end
-                    );
+                    assert!(matches!(done.end.exit_code(), 2 | 5), "{context}: {:?}", done.end);
                     assert_nothing_left(&world.model(), &before, &context);
                 });
             }
@@ -136,19 +118,9 @@ fn a_lost_connection_leaves_nothing_behind() {
             run(async {
                 let world = SimWorld::new(before.clone());
                 world.inject(order(2, step), fault.clone());
-                let done = run_plan(&world, &MemoryJournal::new(), &plan)
-                    .await
-                    .unwrap();
-                assert_eq!(
-                    done.end,
-                    RunEnd::Done { changed: true },
-                    "{fault:?} in step {step}"
-                );
-                assert_nothing_left(
-                    &world.model(),
-                    &before,
-                    &format!("{fault:?} in step {step}"),
-                );
+                let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
+                assert_eq!(done.end, RunEnd::Done { changed: true }, "{fault:?} in step {step}");
+                assert_nothing_left(&world.model(), &before, &format!("{fault:?} in step {step}"));
             });
         }
     }
@@ -163,17 +135,11 @@ fn a_rehearsal_never_blocks_another_run() {
         let world = SimWorld::new(before.clone());
         let killed = MemoryJournal::new().killed_at(20, true);
         assert!(run_plan(&world, &killed, &plan).await.is_err());
-        assert!(
-            world.model().hosts[&host(1)]
-                .locks
-                .contains_key(&plan.cluster)
-        );
+        assert!(world.model().hosts[&host(1)].locks.contains_key(&plan.cluster));
         let real = restart_plan(&specs(3), Strategy::RollingQuorumSafe);
         let mut other = real.clone();
         other.run = "r2".to_owned();
-        let done = run_plan(&world, &MemoryJournal::new(), &other)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &other).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
     });
 }

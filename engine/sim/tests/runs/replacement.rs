@@ -45,11 +45,7 @@ impl Site {
         let blank = model.hosts.get_mut(&new).unwrap();
         blank.tools.clear();
         blank.users.clear();
-        Self {
-            inventory,
-            model,
-            new,
-        }
+        Self { inventory, model, new }
     }
 
     fn plan(&self, member: usize, also: &[usize]) -> Plan {
@@ -144,10 +140,7 @@ fn listed(model: &Model, member: usize) -> Vec<runbook_model::cluster::Member> {
     let inventory = inventory_with(member, "");
     let specs = inventory.members_of("etcd", &Overrides::default()).unwrap();
     let specs = specs.into_iter().map(|spec| (spec.host.clone(), spec));
-    let needs = runbook_model::view::Needs {
-        members: specs.collect(),
-        ..Default::default()
-    };
+    let needs = runbook_model::view::Needs { members: specs.collect(), ..Default::default() };
     let world = Arc::new(SimWorld::new(model.clone()));
     let view = run(async { runbook_run::observe(&world, &needs, &needs.members, 1).await });
     view.cluster.membership().unwrap().to_vec()

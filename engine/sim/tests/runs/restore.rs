@@ -18,20 +18,14 @@ type Specs = BTreeMap<HostName, MemberSpec>;
 /// start etcd, remove the snapshot.
 pub fn restore_plan(specs: &Specs, model: &Model) -> Plan {
     let sha256 = &model.control[SNAPSHOT].sha256;
-    let same_hash = Guard::SameHash {
-        members: members(specs),
-    };
+    let same_hash = Guard::SameHash { members: members(specs) };
     let same_hash = guard("same-hash(members)", same_hash, Some(60_000));
     let item = |step: PlanStep| PlanItem::Step(Box::new(step));
     let items = vec![
         item(upload_snapshot(specs, sha256)),
         item(trial_restore(specs)),
-        PlanItem::Confirm {
-            prompt: "Replace the data of prod?".to_owned(),
-        },
-        PlanItem::OutageBegins {
-            reason: "every member is rebuilt".to_owned(),
-        },
+        PlanItem::Confirm { prompt: "Replace the data of prod?".to_owned() },
+        PlanItem::OutageBegins { reason: "every member is rebuilt".to_owned() },
         item(stop_etcd(specs)),
         item(move_old_data(specs)),
         item(restore_data(specs, sha256)),
@@ -43,14 +37,9 @@ pub fn restore_plan(specs: &Specs, model: &Model) -> Plan {
     let mut plan = plan(specs, items);
     let hosts = members(specs);
     let reachable = Guard::Reachable { hosts };
-    plan.requires
-        .push(guard("reachable(members)", reachable, None));
-    let verified = Guard::SnapshotVerified {
-        path: SNAPSHOT.to_owned(),
-        sha256: None,
-    };
-    plan.requires
-        .push(guard("snapshot-verified(snapshot)", verified, None));
+    plan.requires.push(guard("reachable(members)", reachable, None));
+    let verified = Guard::SnapshotVerified { path: SNAPSHOT.to_owned(), sha256: None };
+    plan.requires.push(guard("snapshot-verified(snapshot)", verified, None));
     plan
 }
 
@@ -81,9 +70,7 @@ fn upload_snapshot(specs: &Specs, sha256: &str) -> PlanStep {
             defragment: false,
             bump: None,
         };
-        let undo = Action::RemoveUpload {
-            path: UPLOADED.to_owned(),
-        };
+        let undo = Action::RemoveUpload { path: UPLOADED.to_owned() };
         vec![action(upload, vec![undo])]
     });
     step(1, "Push the snapshot", Strategy::Parallel, work)
@@ -115,10 +102,8 @@ fn stop_etcd(specs: &Specs) -> PlanStep {
 
 fn move_old_data(specs: &Specs) -> PlanStep {
     let work = on_each(specs, |s| {
-        let archive = Action::ArchiveDataDir {
-            data_dir: s.data_dir.clone(),
-            aside: backup_path(s),
-        };
+        let archive =
+            Action::ArchiveDataDir { data_dir: s.data_dir.clone(), aside: backup_path(s) };
         let undo = Action::ReinstateDataDir {
             data_dir: s.data_dir.clone(),
             aside: backup_path(s),
@@ -135,10 +120,7 @@ fn restore_data(specs: &Specs, sha256: &str) -> PlanStep {
     let initial = initial_cluster(specs);
     let token = format!("prod-{RUN}");
     let work = on_each(specs, |s| {
-        let undo = Action::ArchiveDataDir {
-            data_dir: s.data_dir.clone(),
-            aside: failed_path(s),
-        };
+        let undo = Action::ArchiveDataDir { data_dir: s.data_dir.clone(), aside: failed_path(s) };
         let write = |token: &str| Action::WriteFile {
             path: s.config.clone(),
             content: config_text(s, &initial, token, "existing").into(),

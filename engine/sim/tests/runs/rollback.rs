@@ -11,11 +11,7 @@ use super::plans::*;
 use super::restore::restore_plan;
 
 fn order(number: usize, step: usize, undo: bool) -> OrderRef {
-    OrderRef {
-        host: host(number),
-        step,
-        undo,
-    }
+    OrderRef { host: host(number), step, undo }
 }
 
 /// Whichever action fails on whichever host, the cluster is as before.
@@ -29,9 +25,7 @@ fn undoes_a_failure_of_any_action() {
                     let plan = restore_plan(&specs(3), &before);
                     let world = SimWorld::new(before.clone());
                     world.inject(order(number, step, false), Fault::Fails { action });
-                    let done = run_plan(&world, &MemoryJournal::new(), &plan)
-                        .await
-                        .unwrap();
+                    let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
                     let touched = step > 1 || world.model().log.iter().any(|e| e.changed);
                     let code = if touched { 5 } else { 2 };
                     assert_eq!(
@@ -56,16 +50,9 @@ fn undoes_the_last_step_first() {
         let plan = restore_plan(&specs(3), &before);
         let world = SimWorld::new(before);
         world.inject(order(1, 6, false), Fault::Fails { action: 0 });
-        run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
-        let undone: Vec<_> = world
-            .model()
-            .log
-            .into_iter()
-            .filter(|e| e.undo)
-            .map(|e| e.step)
-            .collect();
+        run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
+        let undone: Vec<_> =
+            world.model().log.into_iter().filter(|e| e.undo).map(|e| e.step).collect();
         assert!(undone.iter().rev().is_sorted(), "{undone:?}");
         assert!(!undone.contains(&2), "a trial restore changed nothing");
     });
@@ -107,9 +94,7 @@ fn a_paused_run_can_be_rolled_back() {
         assert_eq!(
             done.end,
             RunEnd::RolledBack {
-                reason: StopReason::Requested {
-                    operator: "root@ops1".to_owned()
-                },
+                reason: StopReason::Requested { operator: "root@ops1".to_owned() },
                 except: Vec::new(),
             }
         );
@@ -129,19 +114,13 @@ fn a_run_killed_at_any_record_can_be_rolled_back() {
         run(async {
             let world = SimWorld::new(before.clone());
             let journal = MemoryJournal::new();
-            if run_plan(&world, &journal.killed_at(kill_at, true), &plan)
-                .await
-                .is_ok()
-            {
+            if run_plan(&world, &journal.killed_at(kill_at, true), &plan).await.is_ok() {
                 return;
             }
             match roll_back(&world, &journal).await {
-                Ok(done) => assert_eq!(
-                    done.end.exit_code(),
-                    5,
-                    "killed at {kill_at}: {:?}",
-                    done.end
-                ),
+                Ok(done) => {
+                    assert_eq!(done.end.exit_code(), 5, "killed at {kill_at}: {:?}", done.end)
+                }
                 Err(RunError::AlreadyEnded { .. }) => {}
                 Err(other) => panic!("killed at {kill_at}: {other}"),
             }
@@ -162,26 +141,18 @@ fn undoes_nothing_after_an_irreversible_step() {
             let before = cluster(3);
             let mut plan = restore_plan(&specs(3), &before);
             plan.on_failure = on_failure;
-            let irreversible = PlanItem::Irreversible {
-                prompt: "clients write".to_owned(),
-            };
+            let irreversible = PlanItem::Irreversible { prompt: "clients write".to_owned() };
             let start = plan
                 .items
                 .iter()
                 .position(|i| matches!(i, PlanItem::Step(s) if s.number == 6))
                 .unwrap();
-            plan.items
-                .insert(if passed { start } else { start + 1 }, irreversible);
+            plan.items.insert(if passed { start } else { start + 1 }, irreversible);
             let world = SimWorld::new(before.clone());
             world.inject(order(1, 6, false), Fault::Fails { action: 0 });
             let journal = MemoryJournal::new();
             let done = run_plan(&world, &journal, &plan).await.unwrap();
-            assert_eq!(
-                done.end.exit_code(),
-                if passed { 2 } else { 5 },
-                "{:?}",
-                done.end
-            );
+            assert_eq!(done.end.exit_code(), if passed { 2 } else { 5 }, "{:?}", done.end);
             if passed {
                 let refused = roll_back(&world, &journal).await.unwrap_err();
                 assert!(matches!(refused, RunError::Irreversible { .. }));
@@ -206,22 +177,11 @@ fn undoes_work_with_an_unknown_outcome() {
         let unknown = run_plan(&world, &journal, &plan).await.unwrap();
         assert_eq!(unknown.end.exit_code(), 6, "{:?}", unknown.end);
         let silent = roll_back(&world, &journal).await.unwrap();
-        assert_eq!(
-            silent.end.exit_code(),
-            6,
-            "a host that cannot be asked: {:?}",
-            silent.end
-        );
+        assert_eq!(silent.end.exit_code(), 6, "a host that cannot be asked: {:?}", silent.end);
         world.edit(|m| m.power_on(&host(2)));
         // systemd has started the enabled service: the restored member.
         world.edit(|m| {
-            m.hosts
-                .get_mut(&host(2))
-                .unwrap()
-                .services
-                .get_mut("etcd")
-                .unwrap()
-                .running = false
+            m.hosts.get_mut(&host(2)).unwrap().services.get_mut("etcd").unwrap().running = false
         });
         let done = roll_back(&world, &journal).await.unwrap();
         assert_eq!(done.end.exit_code(), 5, "{:?}", done.end);
@@ -244,9 +204,7 @@ fn does_not_move_the_data_of_a_running_member() {
         world.edit(|m| m.power_on(&host(2)));
         let running = world.model().running_member(&host(2)).cloned();
         let stuck = roll_back(&world, &journal).await.unwrap();
-        let RunEnd::Stuck { reason } = stuck.end else {
-            panic!("{:?}", stuck.end)
-        };
+        let RunEnd::Stuck { reason } = stuck.end else { panic!("{:?}", stuck.end) };
         assert_eq!(
             reason,
             "undo of step `Restore` failed: `etcd2`: an etcd still uses `/var/lib/etcd`"
@@ -264,9 +222,7 @@ fn restarts_members_again_after_their_configuration_is_undone() {
         let plan = change_plan(&specs);
         let world = SimWorld::new(before.clone());
         world.inject(order(3, 1, false), Fault::Fails { action: 1 });
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         let RunEnd::RolledBack { except, .. } = done.end else {
             panic!("{:?}", done.end);
         };
@@ -303,9 +259,7 @@ fn reports_changes_that_cannot_be_undone() {
         let world = SimWorld::new(cluster(3));
         world.inject(order(2, 2, false), Fault::Fails { action: 0 });
         let plan = plan(&specs, items.to_vec());
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         let RunEnd::RolledBack { except, .. } = done.end else {
             panic!("{:?}", done.end);
         };

@@ -9,12 +9,7 @@ use runbook_sim::{MemoryJournal, OrderRef, SimWorld, Trigger, run};
 use super::plans::*;
 
 fn restart_order(world: &SimWorld) -> Vec<String> {
-    world
-        .model()
-        .log
-        .iter()
-        .map(|e| e.host.to_string())
-        .collect()
+    world.model().log.iter().map(|e| e.host.to_string()).collect()
 }
 
 #[test]
@@ -24,9 +19,7 @@ fn restarts_the_leader_last() {
         before.move_leader(&host(1));
         let world = SimWorld::new(before);
         let plan = restart_plan(&specs(3), Order::Rolling { batch: 1 });
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         assert_eq!(done.end, RunEnd::Done { changed: true });
         assert_eq!(restart_order(&world), ["etcd2", "etcd3", "etcd1"]);
         assert_eq!(world.model().quorum_losses, vec![]);
@@ -40,22 +33,11 @@ fn finds_the_current_leader_before_each_batch() {
         let mut before = cluster(5);
         before.move_leader(&host(1));
         let world = SimWorld::new(before);
-        let order = OrderRef {
-            host: host(2),
-            step: 1,
-            undo: false,
-        };
-        world.on(Trigger::OrderEnds(order), |model| {
-            model.move_leader(&host(4))
-        });
+        let order = OrderRef { host: host(2), step: 1, undo: false };
+        world.on(Trigger::OrderEnds(order), |model| model.move_leader(&host(4)));
         let plan = restart_plan(&specs(5), Order::Rolling { batch: 1 });
-        run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
-        assert_eq!(
-            restart_order(&world),
-            ["etcd2", "etcd1", "etcd3", "etcd5", "etcd4"]
-        );
+        run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
+        assert_eq!(restart_order(&world), ["etcd2", "etcd1", "etcd3", "etcd5", "etcd4"]);
     });
 }
 
@@ -65,33 +47,16 @@ fn finds_the_current_leader_before_each_batch() {
 fn stops_nothing_if_no_voter_can_be_spared() {
     run(async {
         let mut before = cluster(3);
-        before
-            .hosts
-            .get_mut(&host(3))
-            .unwrap()
-            .services
-            .get_mut("etcd")
-            .unwrap()
-            .running = false;
+        before.hosts.get_mut(&host(3)).unwrap().services.get_mut("etcd").unwrap().running = false;
         let world = SimWorld::new(before.clone());
         let mut plan = restart_plan(&specs(3), Order::RollingQuorumSafe);
-        let runbook_model::plan::PlanItem::Step(step) = &mut plan.items[0] else {
-            unreachable!()
-        };
+        let runbook_model::plan::PlanItem::Step(step) = &mut plan.items[0] else { unreachable!() };
         step.work.truncate(2);
-        let done = run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
-        let RunEnd::Refused {
-            reason: StopReason::Failure(reason),
-        } = done.end
-        else {
+        let done = run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
+        let RunEnd::Refused { reason: StopReason::Failure(reason) } = done.end else {
             panic!("{:?}", done.end)
         };
-        assert_eq!(
-            reason,
-            "`rolling quorum-safe`: 2 of 3 voters are healthy, none may stop"
-        );
+        assert_eq!(reason, "`rolling quorum-safe`: 2 of 3 voters are healthy, none may stop");
         assert_eq!(world.model().image(), before.image());
     });
 }

@@ -19,14 +19,8 @@ fn finds_hosts_on_which_the_plan_was_started() {
         let world = SimWorld::new(before.clone());
         let shared = Arc::new(world.clone());
         assert_eq!(started_hosts(&shared, &plan, 10).await, []);
-        assert_eq!(
-            world.model().image(),
-            before.image(),
-            "asking changes nothing"
-        );
-        run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        assert_eq!(world.model().image(), before.image(), "asking changes nothing");
+        run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
         let hosts: Vec<_> = (1..=3).map(host).collect();
         assert_eq!(started_hosts(&shared, &plan, 10).await, hosts);
         let mut other = plan.clone();
@@ -36,10 +30,7 @@ fn finds_hosts_on_which_the_plan_was_started() {
 }
 
 fn saved_plan_options() -> RunOptions {
-    RunOptions {
-        plan_digest: Some("ab".repeat(32)),
-        ..run_setup().options
-    }
+    RunOptions { plan_digest: Some("ab".repeat(32)), ..run_setup().options }
 }
 
 /// The lock belongs to a run id, and two processes with the same plan share that id.
@@ -58,13 +49,8 @@ fn only_one_of_two_machines_can_run_the_same_plan() {
         let world = SimWorld::new(before.clone());
         let journal = MemoryJournal::new();
         let ledger = Box::new(journal.clone());
-        let done = execute(
-            Arc::new(world.clone()),
-            ledger,
-            plan.clone(),
-            saved_plan_options(),
-        )
-        .await;
+        let done =
+            execute(Arc::new(world.clone()), ledger, plan.clone(), saved_plan_options()).await;
         let RunEnd::Locked { holder } = done.unwrap().end else {
             panic!("it began");
         };
@@ -74,10 +60,7 @@ fn only_one_of_two_machines_can_run_the_same_plan() {
         // After the other process is done, there is nothing to resume here.
         world.edit(|model| model.hosts.get_mut(&host(1)).unwrap().locks.clear());
         let refused = resume_run(&world, &journal).await;
-        assert!(
-            matches!(refused, Err(RunError::AlreadyEnded { .. })),
-            "{refused:?}"
-        );
+        assert!(matches!(refused, Err(RunError::AlreadyEnded { .. })), "{refused:?}");
     });
 }
 

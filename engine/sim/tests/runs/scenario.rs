@@ -18,11 +18,7 @@ fn trigger(timing: Timing, step: usize) -> StepTrigger {
 }
 
 fn host_event(number: usize, event: HostEvent, at: Option<StepTrigger>) -> ScenarioEvent {
-    ScenarioEvent::HostsChange {
-        hosts: vec![host(number)],
-        event,
-        at,
-    }
+    ScenarioEvent::HostsChange { hosts: vec![host(number)], event, at }
 }
 
 fn rolling_restart() -> Plan {
@@ -49,10 +45,7 @@ fn runs_normally_without_events() {
 fn kills_the_process_at_the_given_step() {
     for (timing, expected) in [(Timing::Before, 0), (Timing::During, 1), (Timing::After, 3)] {
         let (result, _) = play_events(&[ScenarioEvent::Kill(trigger(timing, 1))]);
-        assert_eq!(
-            (result.end, &result.happened),
-            (ScenarioEnd::Killed, &vec![true])
-        );
+        assert_eq!((result.end, &result.happened), (ScenarioEnd::Killed, &vec![true]));
         let intended = |event: &Event| matches!(event, Event::WorkIntended { .. });
         let started = result.records.iter().filter(|r| intended(&r.event)).count();
         assert_eq!(started, expected, "{timing:?}");
@@ -61,21 +54,15 @@ fn kills_the_process_at_the_given_step() {
 
 #[test]
 fn does_nothing_twice_after_a_resume() {
-    let (result, model) = play_events(&[
-        ScenarioEvent::Kill(trigger(Timing::During, 1)),
-        ScenarioEvent::Resume,
-    ]);
+    let (result, model) =
+        play_events(&[ScenarioEvent::Kill(trigger(Timing::During, 1)), ScenarioEvent::Resume]);
     assert_eq!(result.end, ScenarioEnd::Run(RunEnd::Done { changed: true }));
     assert!(model.hosts.values().all(|h| h.services["etcd"].starts == 2));
 }
 
 #[test]
 fn reports_events_that_never_happen() {
-    let never = ScenarioEvent::OrderFault {
-        host: host(9),
-        step: 1,
-        fault: Fault::LostDuring,
-    };
+    let never = ScenarioEvent::OrderFault { host: host(9), step: 1, fault: Fault::LostDuring };
     let events = [
         never,
         host_event(2, HostEvent::EtcdStops, Some(trigger(Timing::After, 7))),
@@ -90,10 +77,7 @@ fn reports_events_that_never_happen() {
 fn a_host_can_lose_power_during_a_step_and_recover() {
     let loses_power = host_event(2, HostEvent::PowerLoss, Some(trigger(Timing::During, 1)));
     let (first, _) = play_events(std::slice::from_ref(&loses_power));
-    assert!(matches!(
-        first.end,
-        ScenarioEnd::Run(RunEnd::Unknown { .. })
-    ));
+    assert!(matches!(first.end, ScenarioEnd::Run(RunEnd::Unknown { .. })));
     let events = [
         loses_power,
         host_event(2, HostEvent::Recovery, None),
@@ -115,10 +99,7 @@ fn refuses_to_resume_a_finished_run() {
 fn reports_only_differences_that_the_run_made() {
     let before = cluster(3);
     let no_hosts = BTreeSet::new();
-    assert_eq!(
-        differences(&before, &before, &no_hosts),
-        Vec::<String>::new()
-    );
+    assert_eq!(differences(&before, &before, &no_hosts), Vec::<String>::new());
     let mut after = before.clone();
     after.apply_event(&host(1), HostEvent::EtcdStops);
     after.hosts.get_mut(&host(2)).unwrap().files.clear();
@@ -126,17 +107,10 @@ fn reports_only_differences_that_the_run_made() {
     let found = differences(&before, &after, &BTreeSet::from([host(1)]));
     let mentions = |words: &str| found.iter().any(|line| line.contains(words));
     assert!(mentions("etcd2: /etc/etcd/etcd.conf is gone"), "{found:?}");
-    assert!(
-        mentions("the data in /var/lib/etcd has changed"),
-        "{found:?}"
-    );
+    assert!(mentions("the data in /var/lib/etcd has changed"), "{found:?}");
     assert!(!mentions("etcd1: etcd is"), "{found:?}");
     let found = differences(&before, &after, &no_hosts);
-    assert!(
-        found
-            .iter()
-            .any(|line| line.contains("etcd1: etcd is stopped"))
-    );
+    assert!(found.iter().any(|line| line.contains("etcd1: etcd is stopped")));
 }
 
 #[test]
@@ -155,18 +129,11 @@ fn creates_the_initial_state() {
     assert_eq!(data.store.revision, 5_000);
     assert_eq!(data.store.keys.len(), 100);
     assert_eq!(initial.snapshot_store().revision, 4_998);
-    let learners: Vec<&str> = data
-        .members
-        .iter()
-        .filter(|m| m.is_learner)
-        .map(|m| m.name.as_str())
-        .collect();
+    let learners: Vec<&str> =
+        data.members.iter().filter(|m| m.is_learner).map(|m| m.name.as_str()).collect();
     assert_eq!(learners, ["etcd3"]);
     assert!(model.running_member(&host(2)).is_none());
-    let etcd = model.hosts[&host(1)].services["etcd"]
-        .etcd
-        .as_ref()
-        .unwrap();
+    let etcd = model.hosts[&host(1)].services["etcd"].etcd.as_ref().unwrap();
     assert_eq!(etcd.version, "3.4.23");
     initial.full = true;
     initial.host_events.clear();
@@ -176,17 +143,11 @@ fn creates_the_initial_state() {
 
 #[test]
 fn rolls_back_after_a_failure_if_the_plan_says_so() {
-    let failure = ScenarioEvent::OrderFault {
-        host: host(1),
-        step: 1,
-        fault: Fault::Fails { action: 0 },
-    };
+    let failure =
+        ScenarioEvent::OrderFault { host: host(1), step: 1, fault: Fault::Fails { action: 0 } };
     run(async {
         let world = SimWorld::new(cluster(3));
-        let plan = Plan {
-            on_failure: OnFailure::Rollback,
-            ..rolling_restart()
-        };
+        let plan = Plan { on_failure: OnFailure::Rollback, ..rolling_restart() };
         let result = play(&world, &plan, &[failure]).await;
         assert_eq!(result.happened, [true]);
         assert!(

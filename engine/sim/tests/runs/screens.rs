@@ -8,20 +8,13 @@ use runbook_report::style::Style;
 
 use crate::refusals::exec::root;
 
-pub const TERMINAL: Style = Style {
-    color: false,
-    width: 80,
-};
+pub const TERMINAL: Style = Style { color: false, width: 80 };
 
 const MOST_LINES_FOR_ONE_CAUSE: usize = 12;
 /// A shorter text, such as "loses nothing", may well be true of two things.
 const LEAST_WORDS_OF_SENTENCE: usize = 6;
-const REASONING: [&str; 4] = [
-    "not chosen",
-    "repair starts with",
-    "starts only that run",
-    "fix what keeps",
-];
+const REASONING: [&str; 4] =
+    ["not chosen", "repair starts with", "starts only that run", "fix what keeps"];
 
 /// The names of the shipped runbooks' targets, lets and parameters.
 static VARIABLES: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
@@ -114,20 +107,11 @@ fn variable_in(text: &str) -> Option<&str> {
 fn each_rule_can_fail() {
     let cause = "Writes work.\n  etcd3: stopped\n";
     let sentence = "to do: free some space on that disk\n";
-    assert_eq!(
-        check(&format!("{cause}{sentence}next: runbook repair\n")),
-        Ok(())
-    );
+    assert_eq!(check(&format!("{cause}{sentence}next: runbook repair\n")), Ok(()));
     for (rest, broken) in [
         (sentence.repeat(2), "a sentence twice"),
-        (
-            "next: runbook repair\nchoice: runbook repair\n".to_owned(),
-            "a command twice",
-        ),
-        (
-            "  quorum-safe(staying): no\n".to_owned(),
-            "variable `staying`",
-        ),
+        ("next: runbook repair\nchoice: runbook repair\n".to_owned(), "a command twice"),
+        ("  quorum-safe(staying): no\n".to_owned(), "variable `staying`"),
         ("    a line\n".repeat(11), "too many lines"),
         ("not chosen: restore\n".to_owned(), "not chosen"),
     ] {

@@ -34,9 +34,7 @@ fn assert_noticed(between: PlanItem) {
 
 #[test]
 fn a_condition_after_an_order_looks_again() {
-    let mut work = on_each(&specs(3), |_| {
-        vec![action(service(ServiceState::Stopped), Vec::new())]
-    });
+    let mut work = on_each(&specs(3), |_| vec![action(service(ServiceState::Stopped), Vec::new())]);
     let stop = step(1, "Stop one", Strategy::Parallel, work.split_off(2));
     assert_noticed(PlanItem::Step(Box::new(stop)));
 }

@@ -78,10 +78,7 @@ fn view_after(size: usize, damage: impl Fn(&mut Model)) -> View {
             asked: Mutex::default(),
         });
         world.after.edit(damage);
-        let needs = Needs {
-            members: specs(size),
-            ..Needs::default()
-        };
+        let needs = Needs { members: specs(size), ..Needs::default() };
         observe(&world, &needs, &specs(size), 10).await
     })
 }

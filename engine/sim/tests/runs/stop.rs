@@ -10,11 +10,7 @@ use super::plans::*;
 use super::restore::restore_plan;
 
 fn order(number: usize, step: usize) -> OrderRef {
-    OrderRef {
-        host: host(number),
-        step,
-        undo: false,
-    }
+    OrderRef { host: host(number), step, undo: false }
 }
 
 #[test]
@@ -31,9 +27,7 @@ fn the_first_request_lets_running_work_finish() {
             let journal = MemoryJournal::new();
             let plan = restore_plan(&specs(3), &before);
             let ledger = Box::new(journal.clone());
-            let done = execute(Arc::new(world.clone()), ledger, plan, setup.options)
-                .await
-                .unwrap();
+            let done = execute(Arc::new(world.clone()), ledger, plan, setup.options).await.unwrap();
             assert_eq!(done.end, RunEnd::Interrupted, "step {step}");
             assert_eq!(done.state.unresolved(), [], "all outcomes are known");
             assert!(world.model().log.iter().all(|e| e.step <= step));
@@ -62,16 +56,10 @@ fn the_second_request_stops_at_once() {
             let plan = restore_plan(&specs(3), &before);
             let ledger = Box::new(journal.clone());
             let started = tokio::time::Instant::now();
-            let done = execute(Arc::new(world.clone()), ledger, plan, setup.options)
-                .await
-                .unwrap();
+            let done = execute(Arc::new(world.clone()), ledger, plan, setup.options).await.unwrap();
             assert!(started.elapsed().as_secs() < 10, "it did not wait");
             assert_eq!(done.end.exit_code(), 6, "step {step}: {:?}", done.end);
-            assert_eq!(
-                world.model().hosts[&host(2)].locks.len(),
-                1,
-                "the lock stays"
-            );
+            assert_eq!(world.model().hosts[&host(2)].locks.len(), 1, "the lock stays");
             // The host has continued its work: nothing is lost, and nothing is done again.
             let done = resume_run(&world, &journal).await.unwrap();
             assert_eq!(done.end, RunEnd::Done { changed: true }, "step {step}");
@@ -91,20 +79,13 @@ fn a_request_interrupts_a_wait() {
         world.on(Trigger::MembersQueried(9), move |_| {
             stop.request();
         });
-        let mut plan = restart_plan(
-            &specs(3),
-            runbook_model::plan::Strategy::Rolling { batch: 1 },
-        );
-        let runbook_model::plan::PlanItem::Step(step) = &mut plan.items[0] else {
-            unreachable!()
-        };
+        let mut plan = restart_plan(&specs(3), runbook_model::plan::Strategy::Rolling { batch: 1 });
+        let runbook_model::plan::PlanItem::Step(step) = &mut plan.items[0] else { unreachable!() };
         step.work.truncate(1);
         let journal = MemoryJournal::new();
         let started = tokio::time::Instant::now();
         let ledger = Box::new(journal.clone());
-        let done = execute(Arc::new(world.clone()), ledger, plan, setup.options)
-            .await
-            .unwrap();
+        let done = execute(Arc::new(world.clone()), ledger, plan, setup.options).await.unwrap();
         assert_eq!(done.end, RunEnd::Interrupted);
         assert!(started.elapsed().as_secs() < 40);
         world.edit(|m| m.hosts.get_mut(&host(3)).unwrap().isolated = false);
@@ -135,9 +116,7 @@ fn a_request_before_the_first_change_leaves_nothing_behind() {
                 stop.request();
             }
             let ledger = Box::new(MemoryJournal::new());
-            let done = execute(Arc::new(world.clone()), ledger, plan, setup.options)
-                .await
-                .unwrap();
+            let done = execute(Arc::new(world.clone()), ledger, plan, setup.options).await.unwrap();
             assert_eq!(done.end, RunEnd::Interrupted);
             assert_eq!(world.model().image(), before.image());
         });
@@ -162,9 +141,7 @@ fn stops_if_the_operator_declines_a_step() {
             let journal = MemoryJournal::new();
             let plan = restore_plan(&specs(3), &before);
             let ledger = Box::new(journal.clone());
-            let done = execute(Arc::new(world.clone()), ledger, plan, options)
-                .await
-                .unwrap();
+            let done = execute(Arc::new(world.clone()), ledger, plan, options).await.unwrap();
             assert_eq!(done.end, RunEnd::Interrupted, "step {refused}");
             assert!(done.state.stop_requested);
             let all: Vec<_> = (1..=refused).collect();

@@ -18,14 +18,11 @@ fn is_left_to_the_trial(change: impl Fn(&mut Plan)) -> bool {
 fn only_if_the_trial_verifies_it_before_any_stop() {
     assert!(is_left_to_the_trial(|_| {}));
     assert!(!is_left_to_the_trial(|plan| drop(plan.items.remove(1))));
-    assert!(!is_left_to_the_trial(
-        |plan| plan.on_failure = OnFailure::Pause
-    ));
+    assert!(!is_left_to_the_trial(|plan| plan.on_failure = OnFailure::Pause));
     assert!(!is_left_to_the_trial(|plan| {
         if let PlanItem::Step(trial) = &mut plan.items[1]
-            && let Action::TrialRestore {
-                skip_hash_check, ..
-            } = &mut trial.work[0].actions[0].action
+            && let Action::TrialRestore { skip_hash_check, .. } =
+                &mut trial.work[0].actions[0].action
         {
             *skip_hash_check = true;
         }

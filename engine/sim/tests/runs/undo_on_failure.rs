@@ -20,19 +20,13 @@ fn undoing_plan() -> Plan {
 }
 
 fn order(number: usize) -> OrderRef {
-    OrderRef {
-        host: host(number),
-        step: 1,
-        undo: false,
-    }
+    OrderRef { host: host(number), step: 1, undo: false }
 }
 
 /// The hosts with a changed configuration.
 fn changed(model: &Model, before: &Model) -> Vec<usize> {
     let files = |model: &Model, n| model.hosts[&host(n)].files.clone();
-    (1..=3)
-        .filter(|n| files(model, *n) != files(before, *n))
-        .collect()
+    (1..=3).filter(|n| files(model, *n) != files(before, *n)).collect()
 }
 
 fn assert_all_healthy(done: &FinishedRun) {
@@ -42,9 +36,7 @@ fn assert_all_healthy(done: &FinishedRun) {
 
 fn failure(done: &FinishedRun) -> &str {
     match &done.end {
-        RunEnd::Failed {
-            reason: StopReason::Failure(reason),
-        } => reason,
+        RunEnd::Failed { reason: StopReason::Failure(reason) } => reason,
         end => panic!("{end:?}"),
     }
 }
@@ -58,10 +50,7 @@ fn undoes_only_the_host_that_failed_and_resumes_with_it() {
         let journal = MemoryJournal::new();
         let done = run_plan(&world, &journal, &undoing_plan()).await.unwrap();
         let reason = failure(&done);
-        assert!(
-            reason.starts_with("`etcd2` failed and was rolled back: "),
-            "{reason}"
-        );
+        assert!(reason.starts_with("`etcd2` failed and was rolled back: "), "{reason}");
         assert_all_healthy(&done);
         assert_eq!(changed(&world.model(), &before), [1]);
         assert_no_locks(&world.model());
@@ -92,9 +81,7 @@ fn undoes_a_member_that_stops_after_its_step() {
         let world = SimWorld::new(before.clone());
         let stop = |model: &mut Model| model.stop(&host(2), "etcd");
         world.on(Trigger::OrderEnds(order(2)), stop);
-        let done = run_plan(&world, &MemoryJournal::new(), &undoing_plan())
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &undoing_plan()).await.unwrap();
         let reason = failure(&done);
         assert!(reason.contains("`etcd2` failed and was rolled back: `cluster-healthy"));
         assert_all_healthy(&done);
@@ -109,9 +96,7 @@ fn leaves_a_serving_member_alone_when_another_one_fails() {
         let world = SimWorld::new(before.clone());
         let stop = |model: &mut Model| model.stop(&host(3), "etcd");
         world.on(Trigger::OrderEnds(order(1)), stop);
-        let done = run_plan(&world, &MemoryJournal::new(), &undoing_plan())
-            .await
-            .unwrap();
+        let done = run_plan(&world, &MemoryJournal::new(), &undoing_plan()).await.unwrap();
         assert!(failure(&done).starts_with("`cluster-healthy"));
         assert_eq!(changed(&world.model(), &before), [1]);
         assert!(world.model().log.iter().all(|effect| !effect.undo));
@@ -148,12 +133,7 @@ fn check_kills(prepare: impl Fn(&SimWorld)) {
             }
             match done {
                 Ok(done) => {
-                    assert_eq!(
-                        done.end.exit_code(),
-                        0,
-                        "killed at {kill_at}: {:?}",
-                        done.end
-                    );
+                    assert_eq!(done.end.exit_code(), 0, "killed at {kill_at}: {:?}", done.end);
                     assert_eq!(changed(&world.model(), &before), [1, 2, 3]);
                 }
                 Err(error) => assert!(kill_at < 3, "killed at {kill_at}: {error}"),

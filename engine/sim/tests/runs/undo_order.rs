@@ -43,9 +43,7 @@ fn planned(line: Line, spec: &MemberSpec) -> PlannedAction {
 fn plan_of(size: usize, strategy: Strategy, steps: &[&[Line]]) -> Plan {
     let specs = specs(size);
     let items = steps.iter().zip(1..).map(|(lines, number)| {
-        let work = on_each(&specs, |spec| {
-            lines.iter().map(|line| planned(*line, spec)).collect()
-        });
+        let work = on_each(&specs, |spec| lines.iter().map(|line| planned(*line, spec)).collect());
         PlanItem::Step(Box::new(step(number, "Change", strategy, work)))
     });
     plan(&specs, items.collect())
@@ -98,11 +96,7 @@ fn members_that_failed_together_restart_together() {
 fn a_stopped_member_starts_with_its_old_files() {
     check_rollback(3, ROLLING, &[&[BadUnit, Stop, Start]]);
     check_rollback(3, ROLLING, &[&[BadUnit], &[Stop, Start]]);
-    check_rollback(
-        3,
-        Strategy::Parallel,
-        &[&[BadUnit], &[GoodFile], &[Stop], &[Start]],
-    );
+    check_rollback(3, Strategy::Parallel, &[&[BadUnit], &[GoodFile], &[Stop], &[Start]]);
 }
 
 #[test]
@@ -110,16 +104,10 @@ fn a_member_restarts_once_for_several_steps() {
     run(async {
         let before = cluster(3);
         let world = SimWorld::new(before.clone());
-        let last = OrderRef {
-            host: host(3),
-            step: 3,
-            undo: false,
-        };
+        let last = OrderRef { host: host(3), step: 3, undo: false };
         world.inject(last, Fault::Fails { action: 0 });
         let plan = plan_of(3, ROLLING, &[&[GoodFile], &[GoodFile], &[Restart]]);
-        run_plan(&world, &MemoryJournal::new(), &plan)
-            .await
-            .unwrap();
+        run_plan(&world, &MemoryJournal::new(), &plan).await.unwrap();
 
         let after = world.model();
         assert_unchanged(&after, &before);

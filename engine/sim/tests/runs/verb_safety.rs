@@ -22,15 +22,10 @@ fn plan_on(
         .iter()
         .enumerate()
         .map(|(at, (head, lines))| format!("step \"Step {at}\" on {head} {{\n{lines}\n}}"));
-    let lines = format!(
-        "target members = group(etcd)\n{}",
-        steps.collect::<Vec<_>>().join("\n")
-    );
+    let lines = format!("target members = group(etcd)\n{}", steps.collect::<Vec<_>>().join("\n"));
     let checked = check_lines(&lines, "", 3).unwrap();
     run(async {
-        let plan = Command::new(&checked, &inventory)
-            .plan(&SimWorld::new(model))
-            .await?;
+        let plan = Command::new(&checked, &inventory).plan(&SimWorld::new(model)).await?;
         Ok(plan.warnings.join("\n"))
     })
 }
@@ -42,30 +37,20 @@ fn no_member_starts_with_an_etcd_that_cannot_read_its_data() {
         "require quorum-safe(members)\nservice etcd stopped\nservice etcd running",
         "require quorum-safe(members)\nreboot",
     ] {
-        let refusal = plan(
-            Start::Healthy,
-            &[("members", OLDER), ("members rolling 1", start)],
-        )
-        .unwrap_err();
-        assert!(
-            refusal.contains("3.5.36 can't start with the data"),
-            "{refusal}"
-        );
+        let refusal =
+            plan(Start::Healthy, &[("members", OLDER), ("members rolling 1", start)]).unwrap_err();
+        assert!(refusal.contains("3.5.36 can't start with the data"), "{refusal}");
     }
 }
 
 #[test]
 fn an_older_etcd_only_gets_a_warning_if_the_members_may_survive() {
     let convert = ("members rolling 1", "shell \"convert\"");
-    for steps in [
-        &[("members", OLDER)][..],
-        &[convert, ("members", OLDER), ("members rolling 1", RESTART)],
-    ] {
+    for steps in
+        [&[("members", OLDER)][..], &[convert, ("members", OLDER), ("members rolling 1", RESTART)]]
+    {
         let warnings = plan(Start::Healthy, steps).unwrap();
-        assert!(
-            warnings.contains("3.5.36 can't start with the data"),
-            "{warnings}"
-        );
+        assert!(warnings.contains("3.5.36 can't start with the data"), "{warnings}");
     }
 
     let steps = [
@@ -73,11 +58,7 @@ fn an_older_etcd_only_gets_a_warning_if_the_members_may_survive() {
         ("first(members)", "enable-downgrade \"3.5.36\""),
         ("members rolling 1", RESTART),
     ];
-    assert!(
-        !plan(Start::Healthy, &steps)
-            .unwrap()
-            .contains("can't start")
-    );
+    assert!(!plan(Start::Healthy, &steps).unwrap().contains("can't start"));
 }
 
 #[test]
@@ -93,10 +74,7 @@ fn an_older_etcd_does_not_join() {
 fn skipping_a_minor_version_is_only_refused_beside_etcd_3_4() {
     let skip = |from: &str, to: &str| {
         let (inventory, mut model) = Start::Healthy.build();
-        let services = model
-            .hosts
-            .values_mut()
-            .flat_map(|host| host.services.values_mut());
+        let services = model.hosts.values_mut().flat_map(|host| host.services.values_mut());
         for etcd in services.filter_map(|service| service.etcd.as_mut()) {
             from.clone_into(&mut etcd.version);
         }
@@ -110,16 +88,8 @@ fn skipping_a_minor_version_is_only_refused_beside_etcd_3_4() {
             )],
         )
     };
-    assert!(
-        skip("3.5.36", "3.7.4")
-            .unwrap()
-            .contains("skips a minor version")
-    );
-    assert!(
-        skip("3.4.23", "3.6.17")
-            .unwrap_err()
-            .contains("would crash the etcd 3.4")
-    );
+    assert!(skip("3.5.36", "3.7.4").unwrap().contains("skips a minor version"));
+    assert!(skip("3.4.23", "3.6.17").unwrap_err().contains("would crash the etcd 3.4"));
 }
 
 #[test]
@@ -129,10 +99,7 @@ fn a_new_drop_in_does_not_throw_working_members_out() {
         let lines = format!(
             "line \"[Service]\" in \"{file}\"\nline \"Environment=ETCD_FORCE_NEW_CLUSTER={value}\" in \"{file}\""
         );
-        plan(
-            Start::Healthy,
-            &[("members", &lines), ("members rolling 1", RESTART)],
-        )
+        plan(Start::Healthy, &[("members", &lines), ("members rolling 1", RESTART)])
     };
     let refusal = with("true").unwrap_err();
     assert!(refusal.contains("safe-to-restart"), "{refusal}");

@@ -15,9 +15,7 @@ fn hash_does_not_depend_on_limit() {
     }
     let file = Writer::new(etcd(keys)).build().snapshot();
     let size = file.len() as u64;
-    let image = image::open(&file, size, &mut Findings::new(1))
-        .unwrap()
-        .unwrap();
+    let image = image::open(&file, size, &mut Findings::new(1)).unwrap().unwrap();
     for (at, compact) in [(499, 450), (499, 1), (302, 250), (420, 302)] {
         let unlimited = hash_with_limit(&image, at, compact, usize::MAX).unwrap();
         let limited = hash_with_limit(&image, at, compact, 20).unwrap();

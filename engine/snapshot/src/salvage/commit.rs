@@ -45,26 +45,19 @@ impl<'f> Commit<'f> {
         let mut latest: Option<Self> = None;
         for root in &file.roots {
             let commit = stale.commit(*root)?;
-            latest = latest
-                .filter(|known| known.progress() >= commit.progress())
-                .or(Some(commit));
+            latest = latest.filter(|known| known.progress() >= commit.progress()).or(Some(commit));
         }
         let mut all = Vec::new();
         for (age, root) in roots.into_iter().enumerate() {
             let mut commit = Walk::new(file, true).commit(root)?;
             commit.is_last = age == 0
                 && file.knows_last_commit()
-                && latest
-                    .as_ref()
-                    .is_none_or(|other| other.progress() <= commit.progress());
+                && latest.as_ref().is_none_or(|other| other.progress() <= commit.progress());
             all.extend(Some(commit).filter(|commit| commit.whole.contains(&b"meta"[..])));
         }
         all.sort_by_key(|commit| std::cmp::Reverse(commit.progress()));
         if all.is_empty() {
-            all.push(Self {
-                buckets: latest.unwrap_or_default().buckets,
-                ..Self::default()
-            });
+            all.push(Self { buckets: latest.unwrap_or_default().buckets, ..Self::default() });
         }
         Ok(all)
     }
@@ -81,11 +74,8 @@ impl<'f> Commit<'f> {
     /// The revisions of its last scheduled and its last finished compaction. A new cluster begins at
     /// revision 1, without a record.
     pub fn compactions(&self) -> [i64; 2] {
-        [SCHEDULED, FINISHED].map(|key| {
-            self.meta(key)
-                .and_then(parse_revision)
-                .map_or(1, |found| found.main.max(1))
-        })
+        [SCHEDULED, FINISHED]
+            .map(|key| self.meta(key).and_then(parse_revision).map_or(1, |found| found.main.max(1)))
     }
 
     pub fn compacted(&self) -> i64 {
@@ -129,12 +119,7 @@ impl<'f> Commit<'f> {
 
     /// The first revision that it isn't known to have reached.
     pub fn end(&self) -> Revision {
-        Revision::after(
-            self.leaves
-                .last()
-                .map_or(0, |leaf| leaf.last.main)
-                .max(self.compacted()),
-        )
+        Revision::after(self.leaves.last().map_or(0, |leaf| leaf.last.main).max(self.compacted()))
     }
 }
 
@@ -150,12 +135,7 @@ struct Child<'k> {
 
 impl Child<'_> {
     const fn root(page: u64) -> Self {
-        Self {
-            page,
-            first: None,
-            next: None,
-            depth: 0,
-        }
+        Self { page, first: None, next: None, depth: 0 }
     }
 
     fn fits(&self, first: &[u8], last: &[u8]) -> bool {
@@ -182,11 +162,7 @@ struct Walk<'f, 'a> {
 
 impl<'f, 'a> Walk<'f, 'a> {
     fn new(file: &'f ScannedFile<'a>, is_deep: bool) -> Self {
-        Self {
-            file,
-            seen: PageSet::new(file.pages()),
-            is_deep,
-        }
+        Self { file, seen: PageSet::new(file.pages()), is_deep }
     }
 
     /// Returns whether the whole subtree is sound.
@@ -208,17 +184,9 @@ impl<'f, 'a> Walk<'f, 'a> {
         };
         let mut is_whole = true;
         for (at, (first, page)) in children.iter().enumerate() {
-            let next = children
-                .get(at + 1)
-                .map(|(key, _)| key.as_slice())
-                .or(child.next);
+            let next = children.get(at + 1).map(|(key, _)| key.as_slice()).or(child.next);
             is_whole &= self.leaves(
-                Child {
-                    page: *page,
-                    first: Some(first),
-                    next,
-                    depth: child.depth + 1,
-                },
+                Child { page: *page, first: Some(first), next, depth: child.depth + 1 },
                 visit,
             )?;
         }
@@ -239,13 +207,8 @@ impl<'f, 'a> Walk<'f, 'a> {
             let fits = sound
                 .first()
                 .zip(sound.last())
-                .map_or(child.depth == 0, |(first, last)| {
-                    child.fits(first.key, last.key)
-                });
-            sound
-                .into_iter()
-                .filter(|_| fits)
-                .for_each(|entry| add(entry, position));
+                .map_or(child.depth == 0, |(first, last)| child.fits(first.key, last.key));
+            sound.into_iter().filter(|_| fits).for_each(|entry| add(entry, position));
             Ok(fits && is_whole)
         })
     }
@@ -271,10 +234,7 @@ impl<'f, 'a> Walk<'f, 'a> {
             let is_whole = match &inline {
                 Some(page) => {
                     let found = small_entries(&name, page);
-                    found
-                        .sound
-                        .into_iter()
-                        .for_each(|entry| add(entry, position));
+                    found.sound.into_iter().for_each(|entry| add(entry, position));
                     found.is_whole
                 }
                 None => {
@@ -333,16 +293,10 @@ impl<'f, 'a> Walk<'f, 'a> {
             file.load(position, &mut bytes)?;
             let of_branch = node::children(&bytes)
                 .and_then(|all| Some(parse_revision_key(&all[0].0)?.revision));
-            first = of_branch.or(file
-                .leaf_at(position)
-                .filter(|leaf| leaf.is_whole)
-                .map(|leaf| leaf.first));
+            first = of_branch
+                .or(file.leaf_at(position).filter(|leaf| leaf.is_whole).map(|leaf| leaf.first));
         }
-        sound.extend(
-            first
-                .filter(|first| *first <= history)
-                .map(|first| Revision::START..first),
-        );
+        sound.extend(first.filter(|first| *first <= history).map(|first| Revision::START..first));
         commit.sound = sound.into_iter().collect();
         Ok(())
     }
@@ -353,9 +307,6 @@ fn small_entries<'a>(bucket: &[u8], page: &'a [u8]) -> LeafEntries<'a> {
     node::entries(page, |entry| {
         !entry.is_bucket
             && entry.revision().is_none()
-            && !matches!(
-                known.add(bucket, entry.key, entry.value),
-                EntryCheck::Invalid(_)
-            )
+            && !matches!(known.add(bucket, entry.key, entry.value), EntryCheck::Invalid(_))
     })
 }

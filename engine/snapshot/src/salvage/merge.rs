@@ -24,23 +24,17 @@ type Sink<'s> = &'s mut dyn FnMut(Revision, Entry<'_>, Origin) -> Result<(), Sal
 
 /// Returns the revisions that were left out because their copies differ.
 pub(super) fn merge(parts: &[Part<'_>], sink: Sink<'_>) -> Result<Vec<Revision>, SalvageError> {
-    let mut leaves: Vec<(&Leaf, &Part<'_>)> = parts
-        .iter()
-        .flat_map(|part| part.leaves.iter().map(move |leaf| (*leaf, part)))
-        .collect();
+    let mut leaves: Vec<(&Leaf, &Part<'_>)> =
+        parts.iter().flat_map(|part| part.leaves.iter().map(move |leaf| (*leaf, part))).collect();
     leaves.sort_by_key(|(leaf, _)| leaf.first);
     let (mut pending, mut disputed, mut bytes) = (BTreeMap::new(), Vec::new(), Vec::new());
     let mut voters: Vec<Range<Revision>> = Vec::new();
     for (at, (leaf, part)) in leaves.iter().enumerate() {
-        let next = leaves
-            .get(at + 1)
-            .map_or(Revision::END, |(leaf, _)| leaf.first);
+        let next = leaves.get(at + 1).map_or(Revision::END, |(leaf, _)| leaf.first);
         let is_alone = pending.is_empty() && voters.is_empty() && leaf.last < next;
         let votes = part.origin == Origin::LoosePages && leaf.is_whole;
         voters.extend(votes.then(|| leaf.range()));
-        part.file
-            .load(leaf.position, &mut bytes)
-            .map_err(ReadError::from)?;
+        part.file.load(leaf.position, &mut bytes).map_err(ReadError::from)?;
         for entry in node::records(&bytes).sound {
             let Some(revision) = parse_revision_key(entry.key)
                 .map(|key| key.revision)
@@ -69,11 +63,7 @@ pub(super) fn merge(parts: &[Part<'_>], sink: Sink<'_>) -> Result<Vec<Revision>,
                 .any(|part| part.origin == Origin::LoosePages && part.scope.contains(revision));
             // A leaf that passes over the record was written after a compaction had removed it.
             if is_loose
-                && voters
-                    .iter()
-                    .filter(|range| range.contains(&revision))
-                    .count()
-                    > record.votes
+                && voters.iter().filter(|range| range.contains(&revision)).count() > record.votes
             {
                 continue;
             }
@@ -82,11 +72,7 @@ pub(super) fn merge(parts: &[Part<'_>], sink: Sink<'_>) -> Result<Vec<Revision>,
             } else {
                 sink(
                     revision,
-                    Entry {
-                        key: &record.key,
-                        value: &record.value,
-                        is_bucket: false,
-                    },
+                    Entry { key: &record.key, value: &record.value, is_bucket: false },
                     record.origin,
                 )?;
             }

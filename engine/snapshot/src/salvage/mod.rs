@@ -113,16 +113,11 @@ pub fn salvage(
             }
         }
     }
-    let twins = others
-        .iter()
-        .enumerate()
-        .map(|(at, source)| (Some(at), source.file));
+    let twins = others.iter().enumerate().map(|(at, source)| (Some(at), source.file));
     for (position, original) in [(None, damaged)].into_iter().chain(twins) {
         if let Some(database) = intact_original(damaged, original)? {
             report.has_source_with_other_members = false;
-            report
-                .unused_sources
-                .retain(|(at, _)| Some(*at) != position);
+            report.unused_sources.retain(|(at, _)| Some(*at) != position);
             return output::copy(original, &database, out, report);
         }
     }
@@ -194,13 +189,8 @@ fn choose<'f>(
     suppliers: &'f [Supplier<'f>],
     log: Option<&Wal>,
 ) -> Result<Attempt<'f>, SalvageError> {
-    let all = suppliers[0]
-        .commits
-        .iter()
-        .map(|commit| attempt(commit, suppliers, log));
-    let all = all
-        .collect::<io::Result<Vec<_>>>()
-        .map_err(ReadError::from)?;
+    let all = suppliers[0].commits.iter().map(|commit| attempt(commit, suppliers, log));
+    let all = all.collect::<io::Result<Vec<_>>>().map_err(ReadError::from)?;
     all.into_iter()
         .min_by_key(|attempt| (!attempt.is_proven(), !attempt.has_end))
         .ok_or(SalvageError::Nothing)
@@ -229,20 +219,13 @@ fn attempt<'f>(
     if !has_end {
         // An older version of the last leaf may end within a transaction.
         let known = commit.leaves.last().map_or(Revision::START, |leaf| {
-            if commit.is_last || is_short {
-                leaf.range().end
-            } else {
-                end
-            }
+            if commit.is_last || is_short { leaf.range().end } else { end }
         });
         holes = holes.union(&Ranges::from(known..Revision::END));
         doubted = commit.doubted(own.file);
     }
     // No parent vouches for the root of the records, which may be a page from another time.
-    let first = commit
-        .leaves
-        .first()
-        .map_or(Revision::END, |leaf| leaf.first);
+    let first = commit.leaves.first().map_or(Revision::END, |leaf| leaf.first);
     let begins_earlier = |other: &Commit<'_>| {
         other.is_compacted_like(commit)
             && other.leaves.first().is_some_and(|leaf| leaf.first < first)
@@ -285,10 +268,8 @@ fn has_later_puts(
         (later.map(|(_, digest)| *digest).collect(), Vec::new());
     for leaf in file.leaves.iter().filter(|leaf| leaf.last >= end) {
         file.load(leaf.position, &mut bytes)?;
-        let records = node::records(&bytes)
-            .sound
-            .into_iter()
-            .filter(|entry| entry.revision() >= Some(end));
+        let records =
+            node::records(&bytes).sound.into_iter().filter(|entry| entry.revision() >= Some(end));
         let has_room = leaf.last.main.abs_diff(end.main) < log.last_index - index;
         if !has_room
             || records

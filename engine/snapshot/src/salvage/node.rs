@@ -40,9 +40,7 @@ impl<'a> Entry<'a> {
 
     /// A small bucket has its only page in its entry.
     pub fn inline_page(&self) -> Option<&'a [u8]> {
-        self.value
-            .get(BUCKET_HEADER_SIZE as usize..)
-            .filter(|_| u64_at(self.value, 0) == Some(0))
+        self.value.get(BUCKET_HEADER_SIZE as usize..).filter(|_| u64_at(self.value, 0) == Some(0))
     }
 }
 
@@ -119,9 +117,7 @@ pub(super) fn entries<'a>(
         }
     }
     // bbolt leaves the rest of a page zero.
-    found
-        .sound
-        .pop_if(|_| last_may_be_torn && !is_zero(&bytes[next as usize..]));
+    found.sound.pop_if(|_| last_may_be_torn && !is_zero(&bytes[next as usize..]));
     found.is_whole = found.sound.len() == usize::from(view.count);
     found
 }
@@ -135,9 +131,7 @@ fn has_zeroed_sector(bytes: &[u8], start: usize, end: usize) -> bool {
 }
 
 fn is_zero(bytes: &[u8]) -> bool {
-    bytes
-        .chunks(SECTOR)
-        .all(|chunk| *chunk == [0; SECTOR][..chunk.len()])
+    bytes.chunks(SECTOR).all(|chunk| *chunk == [0; SECTOR][..chunk.len()])
 }
 
 /// The entries of a page that lists buckets.
@@ -145,21 +139,15 @@ pub(crate) fn buckets(bytes: &[u8]) -> LeafEntries<'_> {
     entries(bytes, |entry| {
         entry.is_bucket
             && entry.key.iter().all(u8::is_ascii_graphic)
-            && entry
-                .inline_page()
-                .is_none_or(|page| header_of(page).is_some())
+            && entry.inline_page().is_none_or(|page| header_of(page).is_some())
     })
 }
 
 /// The records in a leaf of bucket `key`, or in a list of buckets that has that bucket inline.
 pub(super) fn records(bytes: &[u8]) -> LeafEntries<'_> {
     let page = if lists_buckets(bytes) {
-        let own = buckets(bytes)
-            .sound
-            .into_iter()
-            .find(|entry| entry.key == b"key");
-        own.and_then(|entry| entry.inline_page())
-            .unwrap_or_default()
+        let own = buckets(bytes).sound.into_iter().find(|entry| entry.key == b"key");
+        own.and_then(|entry| entry.inline_page()).unwrap_or_default()
     } else {
         bytes
     };

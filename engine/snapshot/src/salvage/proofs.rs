@@ -78,17 +78,12 @@ impl Salvage {
 
     /// Whether something is missing that the database once had.
     pub fn has_gaps(&self) -> bool {
-        Proof::OF_DATABASE
-            .iter()
-            .any(|proof| !self.lack_of(*proof).is_empty())
+        Proof::OF_DATABASE.iter().any(|proof| !self.lack_of(*proof).is_empty())
     }
 
     /// What the operator accepts with the result.
     pub fn losses(&self) -> Vec<String> {
-        Proof::ALL
-            .iter()
-            .flat_map(|proof| self.lack_of(*proof))
-            .collect()
+        Proof::ALL.iter().flat_map(|proof| self.lack_of(*proof)).collect()
     }
 
     /// What may be wrong because this proof is missing. Empty if the salvage has the proof.
@@ -107,10 +102,7 @@ impl Salvage {
 
     fn unapplied_entries(&self) -> Option<String> {
         if self.unapplied_writes > 0 {
-            Some(format!(
-                "writes in the WAL that aren't applied: {}",
-                self.unapplied_writes
-            ))
+            Some(format!("writes in the WAL that aren't applied: {}", self.unapplied_writes))
         } else if self.has_failed_replay {
             Some(
                 "the WAL wasn't replayed, so leases may be missing, or back after they ended"
@@ -158,11 +150,7 @@ impl Salvage {
     }
 
     fn missing_users(&self) -> Vec<String> {
-        if !self
-            .damaged_buckets
-            .iter()
-            .any(|name| name.starts_with("auth"))
-        {
+        if !self.damaged_buckets.iter().any(|name| name.starts_with("auth")) {
             return Vec::new();
         }
         let state = if self.was_auth_disabled {
@@ -176,8 +164,6 @@ impl Salvage {
         } else {
             "authentication was off, and stays off"
         };
-        vec![format!(
-            "users and roles may be missing or outdated; {state}"
-        )]
+        vec![format!("users and roles may be missing or outdated; {state}")]
     }
 }

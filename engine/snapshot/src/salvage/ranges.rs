@@ -6,24 +6,15 @@ use crate::records::Revision;
 
 impl Revision {
     pub(super) const START: Self = Self { main: 0, sub: 0 };
-    pub(super) const END: Self = Self {
-        main: i64::MAX,
-        sub: i64::MAX,
-    };
+    pub(super) const END: Self = Self { main: i64::MAX, sub: i64::MAX };
 
     /// The first change of the transaction after `main`.
     pub(super) const fn after(main: i64) -> Self {
-        Self {
-            main: main.saturating_add(1),
-            sub: 0,
-        }
+        Self { main: main.saturating_add(1), sub: 0 }
     }
 
     pub(super) const fn next_change(self) -> Self {
-        Self {
-            sub: self.sub.saturating_add(1),
-            ..self
-        }
+        Self { sub: self.sub.saturating_add(1), ..self }
     }
 
     /// Until a compaction, each record follows the one before it.
@@ -38,10 +29,7 @@ pub(super) struct Ranges(Vec<Range<Revision>>);
 
 impl FromIterator<Range<Revision>> for Ranges {
     fn from_iter<I: IntoIterator<Item = Range<Revision>>>(ranges: I) -> Self {
-        let mut all: Vec<_> = ranges
-            .into_iter()
-            .filter(|range| !range.is_empty())
-            .collect();
+        let mut all: Vec<_> = ranges.into_iter().filter(|range| !range.is_empty()).collect();
         all.sort_unstable_by_key(|range| range.start);
         all.dedup_by(|later, earlier| {
             let touches = later.start <= earlier.end;
@@ -77,15 +65,11 @@ impl Ranges {
     }
 
     pub fn contains(&self, revision: Revision) -> bool {
-        !self
-            .overlapping(&(revision..revision.next_change()))
-            .is_empty()
+        !self.overlapping(&(revision..revision.next_change())).is_empty()
     }
 
     pub fn complement(&self) -> Self {
-        let starts = [Revision::START]
-            .into_iter()
-            .chain(self.iter().map(|range| range.end));
+        let starts = [Revision::START].into_iter().chain(self.iter().map(|range| range.end));
         let ends = self.iter().map(|range| range.start).chain([Revision::END]);
         starts.zip(ends).map(|(start, end)| start..end).collect()
     }
@@ -108,9 +92,7 @@ mod tests {
     use super::*;
 
     fn ranges(all: &[(i64, i64)]) -> Ranges {
-        all.iter()
-            .map(|(start, end)| Revision::after(*start)..Revision::after(*end))
-            .collect()
+        all.iter().map(|(start, end)| Revision::after(*start)..Revision::after(*end)).collect()
     }
 
     #[test]

@@ -30,11 +30,7 @@ pub fn first_contradiction(
 
     // A WAL that breaks off can't give the last records, and the salvage reports that.
     let must_arrive = WalFault::find(Some(wal), latest.index()).is_none();
-    let end = if must_arrive {
-        Revision::END
-    } else {
-        result.end()
-    };
+    let end = if must_arrive { Revision::END } else { result.end() };
 
     // Free pages have records that a compaction has removed since. The latest tree doesn't.
     let history = Revision::after(result.compacted());
@@ -53,10 +49,7 @@ pub fn first_contradiction(
             // etcd's versions differ in which deletions a compaction keeps.
             let is_put = super::digest_of_put(entry.value).is_some();
             let is_needed = revision >= history || (is_put && current.contains(&leaf.position));
-            if records
-                .get(revision)?
-                .map_or(is_needed, |value| value != entry.value)
-            {
+            if records.get(revision)?.map_or(is_needed, |value| value != entry.value) {
                 first = revision;
             }
         }
@@ -79,12 +72,7 @@ struct Records<'f> {
 
 impl<'f> Records<'f> {
     const fn new(file: &'f ScannedFile<'f>, leaves: &'f [&'f Leaf]) -> Self {
-        Self {
-            file,
-            leaves,
-            loaded: None,
-            records: Vec::new(),
-        }
+        Self { file, leaves, loaded: None, records: Vec::new() }
     }
 
     fn get(&mut self, revision: Revision) -> io::Result<Option<&[u8]>> {
@@ -100,9 +88,7 @@ impl<'f> Records<'f> {
                 .filter_map(|entry| Some((entry.revision()?, entry.value.to_vec())))
                 .collect();
         }
-        let found = self
-            .records
-            .binary_search_by_key(&revision, |(own, _)| *own);
+        let found = self.records.binary_search_by_key(&revision, |(own, _)| *own);
         Ok(found.ok().map(|at| self.records[at].1.as_slice()))
     }
 }

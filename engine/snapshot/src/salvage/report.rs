@@ -80,14 +80,7 @@ impl Salvage {
     /// Such as `12 keys: /app/ 10, /jobs/ 2`.
     pub fn saved(&self) -> String {
         let each = self.prefixes.iter().map(|(prefix, count)| {
-            format!(
-                "{} {count}",
-                if prefix.is_empty() {
-                    "(no prefix)"
-                } else {
-                    prefix
-                }
-            )
+            format!("{} {count}", if prefix.is_empty() { "(no prefix)" } else { prefix })
         });
         match self.keys {
             0 => "no keys".to_owned(),
@@ -100,11 +93,7 @@ impl Salvage {
 pub(super) fn list(items: impl ExactSizeIterator<Item = String>) -> String {
     let more = items.len().saturating_sub(MOST_SHOWN);
     let rest = (more > 0).then(|| format!("and {more} more"));
-    items
-        .take(MOST_SHOWN)
-        .chain(rest)
-        .collect::<Vec<_>>()
-        .join(", ")
+    items.take(MOST_SHOWN).chain(rest).collect::<Vec<_>>().join(", ")
 }
 
 fn as_flag<S: Serializer>(fault: &Option<WalFault>, to: S) -> Result<S::Ok, S::Error> {

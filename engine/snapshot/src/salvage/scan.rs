@@ -36,18 +36,11 @@ impl Leaf {
 
     fn read(position: u64, bytes: &[u8]) -> Option<Self> {
         let records = node::records(bytes);
-        let mut revisions = records
-            .sound
-            .iter()
-            .filter_map(|entry| Some(parse_revision_key(entry.key)?.revision));
+        let mut revisions =
+            records.sound.iter().filter_map(|entry| Some(parse_revision_key(entry.key)?.revision));
         let first = revisions.next()?;
-        let mut leaf = Self {
-            position,
-            first,
-            last: first,
-            dense_from: first,
-            is_whole: records.is_whole,
-        };
+        let mut leaf =
+            Self { position, first, last: first, dense_from: first, is_whole: records.is_whole };
         for revision in revisions {
             if !revision.follows(leaf.last) {
                 leaf.dense_from = revision;
@@ -76,15 +69,9 @@ impl<'a> ScannedFile<'a> {
     pub fn scan(source: &'a dyn ReadAt) -> Result<Self, ReadError> {
         let size = source.size()?;
         if size > MAX_FILE_SIZE {
-            return Err(ReadError::TooLarge {
-                size,
-                limit: MAX_FILE_SIZE,
-            });
+            return Err(ReadError::TooLarge { size, limit: MAX_FILE_SIZE });
         }
-        let mut metas: Vec<_> = image::read_metas(source, size)?
-            .into_iter()
-            .flatten()
-            .collect();
+        let mut metas: Vec<_> = image::read_metas(source, size)?.into_iter().flatten().collect();
         metas.sort_by_key(|meta| std::cmp::Reverse(meta.txid));
         let page_size = match metas.first() {
             Some(meta) => meta.page_size,
@@ -104,8 +91,7 @@ impl<'a> ScannedFile<'a> {
             let mut step = 1;
             if let Some(header) = file.load(position, &mut bytes)? {
                 file.leaves.extend(Leaf::read(position, &bytes));
-                file.roots
-                    .extend(lists_buckets(&bytes).then_some(header.id));
+                file.roots.extend(lists_buckets(&bytes).then_some(header.id));
                 if header.id == position {
                     step = (bytes.len() as u64).div_ceil(page_size);
                 } else {
@@ -146,17 +132,11 @@ impl<'a> ScannedFile<'a> {
     pub fn position_of(&self, page: u64) -> io::Result<Option<u64>> {
         let is_in_place =
             page < self.pages() && is_labeled(self.source, self.size, page, self.page_size)?;
-        Ok(is_in_place
-            .then_some(page)
-            .or(self.misplaced.get(&page).copied()))
+        Ok(is_in_place.then_some(page).or(self.misplaced.get(&page).copied()))
     }
 
     pub fn leaf_at(&self, position: u64) -> Option<&Leaf> {
-        self.leaves.get(
-            self.leaves
-                .binary_search_by_key(&position, |leaf| leaf.position)
-                .ok()?,
-        )
+        self.leaves.get(self.leaves.binary_search_by_key(&position, |leaf| leaf.position).ok()?)
     }
 
     /// Reads a branch or a leaf into `bytes`, up to the first overflow page that another page has
@@ -165,13 +145,8 @@ impl<'a> ScannedFile<'a> {
         bytes.clear();
         self.append(position, bytes)?;
         // Only one page may claim another's place, or each could make the scan read the same pages.
-        let is_owner = |id| {
-            id == position
-                || self
-                    .misplaced
-                    .get(&id)
-                    .is_none_or(|known| *known == position)
-        };
+        let is_owner =
+            |id| id == position || self.misplaced.get(&id).is_none_or(|known| *known == position);
         let Some((header, _)) = header_of(bytes)
             .filter(|(header, _)| (2..self.pages()).contains(&header.id) && is_owner(header.id))
         else {

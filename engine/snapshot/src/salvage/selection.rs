@@ -50,12 +50,8 @@ impl<'f> Selection<'f> {
         suppliers: &[Supplier<'f>],
     ) -> Self {
         let holes = lost.union(doubted);
-        let mut selection = Self {
-            parts: Vec::new(),
-            unproven: holes.clone(),
-            holes,
-            needs_compaction: false,
-        };
+        let mut selection =
+            Self { parts: Vec::new(), unproven: holes.clone(), holes, needs_compaction: false };
         selection.add(
             suppliers[0].file,
             commit.leaves.iter().copied(),
@@ -89,15 +85,11 @@ impl<'f> Selection<'f> {
         let whole = suppliers[0].file.leaves.iter().filter(|leaf| {
             leaf.is_whole && !commit.whole.is_empty() && !rest.overlapping(&leaf.range()).is_empty()
         });
-        selection.unproven = selection.unproven.without(
-            &whole
-                .map(|leaf| leaf.dense_from.max(history)..leaf.range().end)
-                .collect(),
-        );
+        selection.unproven = selection
+            .unproven
+            .without(&whole.map(|leaf| leaf.dense_from.max(history)..leaf.range().end).collect());
         if history == Revision::after(1) {
-            selection.unproven = selection
-                .unproven
-                .without(&(Revision::START..history).into());
+            selection.unproven = selection.unproven.without(&(Revision::START..history).into());
         }
         selection
     }
@@ -109,15 +101,8 @@ impl<'f> Selection<'f> {
         scope: Ranges,
         origin: Origin,
     ) {
-        let leaves = leaves
-            .filter(|leaf| !scope.overlapping(&leaf.range()).is_empty())
-            .collect();
-        self.parts.push(Part {
-            file,
-            leaves,
-            scope,
-            origin,
-        });
+        let leaves = leaves.filter(|leaf| !scope.overlapping(&leaf.range()).is_empty()).collect();
+        self.parts.push(Part { file, leaves, scope, origin });
     }
 
     /// The revisions for which another commit has exactly what this one lacks.
@@ -129,19 +114,12 @@ impl<'f> Selection<'f> {
     ) -> Ranges {
         // Commits that share their tree don't confirm each other.
         let address = |leaf: &&Leaf| std::ptr::from_ref(*leaf);
-        if other
-            .leaves
-            .iter()
-            .map(address)
-            .eq(commit.leaves.iter().map(address))
-        {
+        if other.leaves.iter().map(address).eq(commit.leaves.iter().map(address)) {
             return Ranges::default();
         }
         // The last leaf may be an older version, so it only vouches for its own records.
-        let end = other
-            .leaves
-            .last()
-            .map_or(Revision::START, |leaf| Revision::after(leaf.last.main));
+        let end =
+            other.leaves.last().map_or(Revision::START, |leaf| Revision::after(leaf.last.main));
         let sound = other
             .sound
             .within(&(Revision::START..end.min(supplier.agrees_before)).into())

@@ -93,10 +93,7 @@ pub(super) fn judge(
 /// etcd has a record for each change since the last compaction. A tool that removes keys leaves gaps.
 fn skips_revisions(commit: &Commit<'_>) -> bool {
     let history = Revision::after(commit.compacted());
-    commit
-        .leaves
-        .iter()
-        .any(|leaf| leaf.dense_from > leaf.first.max(history))
+    commit.leaves.iter().any(|leaf| leaf.dense_from > leaf.first.max(history))
 }
 
 fn are_strangers(own: &[Commit<'_>], other: &[Commit<'_>]) -> bool {
@@ -110,13 +107,7 @@ fn members<'c>(commits: &'c [Commit<'_>]) -> BTreeSet<&'c [u8]> {
     buckets
         .filter(|(name, _)| matches!(name.as_slice(), b"members" | b"members_removed"))
         .flat_map(|(_, entries)| entries)
-        .map(|(id, record)| {
-            if id == DEFAULT_MEMBER {
-                record.as_slice()
-            } else {
-                id.as_slice()
-            }
-        })
+        .map(|(id, record)| if id == DEFAULT_MEMBER { record.as_slice() } else { id.as_slice() })
         .collect()
 }
 
@@ -140,9 +131,8 @@ fn agreement(
     other: &ScannedFile<'_>,
 ) -> io::Result<Result<Revision, Unused>> {
     let whole = |file: &'_ ScannedFile<'_>| {
-        let mut all: Vec<_> = (0..file.leaves.len())
-            .filter(|at| file.leaves[*at].is_whole)
-            .collect();
+        let mut all: Vec<_> =
+            (0..file.leaves.len()).filter(|at| file.leaves[*at].is_whole).collect();
         all.sort_unstable_by_key(|at| file.leaves[*at].last);
         all
     };
@@ -172,7 +162,5 @@ fn agreement(
             }
         }
     }
-    Ok(last
-        .map(|revision| Revision::after(revision.main))
-        .ok_or(Unused::NothingInCommon))
+    Ok(last.map(|revision| Revision::after(revision.main)).ok_or(Unused::NothingInCommon))
 }

@@ -50,10 +50,8 @@ impl Entries {
             self.versions.insert(index, first_to_hash);
         }
         self.writes.push((index, term, request.id));
-        self.puts
-            .extend(request.puts().into_iter().map(|digest| (index, digest)));
-        self.recent_keys
-            .extend(request.put_key().map(|key| (index, key.to_vec())));
+        self.puts.extend(request.puts().into_iter().map(|digest| (index, digest)));
+        self.recent_keys.extend(request.put_key().map(|key| (index, key.to_vec())));
         if self.recent_keys.len() > RECENT_KEYS {
             self.recent_keys.pop_front();
         }

@@ -94,9 +94,7 @@ impl Membership {
     /// Whether another member has one of this member's peer URLs.
     fn has_url_of(&self, new: &StoredMember) -> bool {
         let others = self.members.iter().filter(|member| member.id != new.id);
-        others
-            .flat_map(|member| &member.peer_urls)
-            .any(|url| new.peer_urls.contains(url))
+        others.flat_map(|member| &member.peer_urls).any(|url| new.peer_urls.contains(url))
     }
 }
 
@@ -105,10 +103,7 @@ impl super::Wal {
     pub fn members_after(&self, index: u64, members: Vec<StoredMember>) -> Vec<StoredMember> {
         // Later versions store Raft's configuration in the database, which the given list is from.
         let forgets_learners = self.entries.version() == Some(MinorVersion(3, 4));
-        let mut state = Membership {
-            members,
-            ..Membership::default()
-        };
+        let mut state = Membership { members, ..Membership::default() };
         for (at, change) in self.entries.member_changes.range(index.saturating_add(1)..) {
             // A single voter confirms its whole log as soon as it runs.
             let voters = state.members.iter().filter(|member| !member.is_learner);
@@ -128,18 +123,13 @@ mod tests {
 
     /// The voters after these changes, of which the first `confirmed` are committed.
     fn voters(changes: &[(u64, u64, &str)], confirmed: u64) -> Vec<u64> {
-        let mut wal = Wal {
-            commit_index: confirmed,
-            ..Wal::default()
-        };
+        let mut wal = Wal { commit_index: confirmed, ..Wal::default() };
         wal.entries.versions.insert(0, MinorVersion(3, 4));
         for (index, (kind, id, url)) in (1..).zip(changes) {
             let urls: Vec<_> = url.split_whitespace().collect();
             let json = serde_json::json!({ "id": id, "peerURLs": urls, "isLearner": *kind == ADD_LEARNER });
             let data = with_bytes(integers(&[0, *kind, *id]), 4, json.to_string().as_bytes());
-            wal.entries
-                .member_changes
-                .insert(index, MemberChange::read(&data).unwrap());
+            wal.entries.member_changes.insert(index, MemberChange::read(&data).unwrap());
         }
         let members = wal.members_after(0, Vec::new()).into_iter();
         members.filter(|m| !m.is_learner).map(|m| m.id).collect()
@@ -152,19 +142,13 @@ mod tests {
         assert_eq!(voters(&[a, b, (REMOVE, 1, "")], 1), [1, 2]);
         assert_eq!(voters(&[a, (ADD_VOTER, 2, "a")], 2), [1]);
         assert_eq!(voters(&[a, (ADD_LEARNER, 2, "b")], 2), [1]);
-        assert_eq!(
-            voters(&[a, (ADD_LEARNER, 2, "b"), (ADD_VOTER, 2, "")], 3),
-            [1, 2]
-        );
+        assert_eq!(voters(&[a, (ADD_LEARNER, 2, "b"), (ADD_VOTER, 2, "")], 3), [1, 2]);
     }
 
     #[test]
     fn a_refused_promotion_gives_no_vote() {
-        let (a, learner, promote) = (
-            (ADD_VOTER, 1, "a"),
-            (ADD_LEARNER, 2, "b"),
-            (ADD_VOTER, 2, ""),
-        );
+        let (a, learner, promote) =
+            ((ADD_VOTER, 1, "a"), (ADD_LEARNER, 2, "b"), (ADD_VOTER, 2, ""));
         let update = (UPDATE, 2, "b");
         assert_eq!(voters(&[a, learner, update, promote], 4), [1]);
         assert_eq!(voters(&[a, learner, promote, update], 4), [1, 2]);

@@ -35,10 +35,7 @@ impl Membership {
             _ => {}
         };
         parse_message(part(metadata, 1), add_member).ok()?;
-        Some((
-            Self::from_list(listed_members(part(snapshot, 1))?, &config),
-            index,
-        ))
+        Some((Self::from_list(listed_members(part(snapshot, 1))?, &config), index))
     }
 
     fn from_list(mut members: Vec<StoredMember>, raft: &RaftConfig) -> Self {
@@ -114,21 +111,12 @@ mod tests {
     #[test]
     fn only_a_learner_that_is_listed_as_a_voter_is_settled() {
         let node = |attributes: Value| json!({"Children": {"raftAttributes": {"Value": attributes.to_string()}}});
-        let (voter, learner) = (
-            node(json!({"peerURLs": ["a"]})),
-            node(json!({"isLearner": true})),
-        );
+        let (voter, learner) = (node(json!({"peerURLs": ["a"]})), node(json!({"isLearner": true})));
         let members = json!({"members": {"Children": {"a": voter, "b": voter, "c": learner}}});
         let store = json!({"Root": {"Children": {"0": {"Children": members}, "1": {}}}});
-        let raft = RaftConfig {
-            voters: [10].into(),
-            learners: [11, 12].into(),
-        };
+        let raft = RaftConfig { voters: [10].into(), learners: [11, 12].into() };
         let listed = listed_members(store.to_string().as_bytes()).unwrap();
         let settled = Membership::from_list(listed, &raft).settled();
-        assert_eq!(
-            (settled.voters, settled.learners),
-            ([10].into(), [11].into())
-        );
+        assert_eq!((settled.voters, settled.learners), ([10].into(), [11].into()));
     }
 }

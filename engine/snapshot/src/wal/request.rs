@@ -89,9 +89,7 @@ fn digest(put: &[u8]) -> u32 {
 }
 
 fn puts_of_transaction(body: &[u8], depth: usize) -> Vec<u32> {
-    let branches = parts(body)
-        .into_iter()
-        .filter(|(number, _)| matches!(number, 2 | 3));
+    let branches = parts(body).into_iter().filter(|(number, _)| matches!(number, 2 | 3));
     let operations = branches.flat_map(|(_, operation)| parts(operation));
     let puts = operations.flat_map(|(kind, body)| match kind {
         2 => vec![digest(body)],
@@ -115,8 +113,6 @@ fn parts(message: &[u8]) -> Vec<(u32, &[u8])> {
 
 /// Protobuf leaves out a field that is empty.
 pub(super) fn part(message: &[u8], wanted: u32) -> &[u8] {
-    let found = parts(message)
-        .into_iter()
-        .find(|(number, _)| *number == wanted);
+    let found = parts(message).into_iter().find(|(number, _)| *number == wanted);
     found.map_or(&[], |(_, bytes)| bytes)
 }

@@ -18,10 +18,7 @@ impl Wal {
         write(METADATA, integers(&[member_id, cluster_id]));
         write(SNAPSHOT, integers(&[0, 0]));
         write(ENTRY, integers(&[0, 1, 1]));
-        write(
-            SNAPSHOT,
-            with_bytes(integers(&[1, 1]), 3, &integers(&[member_id])),
-        );
+        write(SNAPSHOT, with_bytes(integers(&[1, 1]), 3, &integers(&[member_id])));
         let requests = &self.entries.requests;
         for (index, request) in (2..).zip(requests.values()) {
             write(ENTRY, with_bytes(integers(&[0, 1, index]), 4, request));

@@ -30,10 +30,7 @@ fn writer() -> Writer {
 fn codes(file: &[u8]) -> (&'static str, Vec<&'static str>) {
     let report = read(file);
     let reasons = report.verdict.reasons();
-    (
-        report.verdict.name(),
-        reasons.iter().map(|reason| reason.damage.code()).collect(),
-    )
+    (report.verdict.name(), reasons.iter().map(|reason| reason.damage.code()).collect())
 }
 
 /// Checks that the damaged file is invalid, and that `code` is the first reason.
@@ -63,20 +60,14 @@ fn undamaged_image_is_valid() {
 fn finds_damaged_page_headers() {
     for kind in [PageUse::Branch, PageUse::Leaf] {
         let name = format!("{kind:?}");
-        assert_damage(&name, "page-id", |image| {
-            image.put_u64(image.at(kind, 0) + ID, 3)
-        });
+        assert_damage(&name, "page-id", |image| image.put_u64(image.at(kind, 0) + ID, 3));
         for flags in [0, 4, 16, 3, 0x8002] {
             assert_damage(&name, "page-flags", |image| {
                 image.put_u16(image.at(kind, 0) + FLAGS, flags)
             });
         }
-        assert_damage(&name, "page-count", |image| {
-            image.put_u16(image.at(kind, 1) + COUNT, 0)
-        });
-        assert_damage(&name, "page-count", |image| {
-            image.put_u16(image.at(kind, 1) + COUNT, 65535)
-        });
+        assert_damage(&name, "page-count", |image| image.put_u16(image.at(kind, 1) + COUNT, 0));
+        assert_damage(&name, "page-count", |image| image.put_u16(image.at(kind, 1) + COUNT, 65535));
         assert_damage(&name, "page-overflow", |image| {
             image.put_u32(image.at(kind, 1) + OVERFLOW, u32::MAX)
         });
@@ -113,37 +104,17 @@ fn finds_too_many_overflow_pages() {
 #[test]
 fn finds_damaged_elements() {
     let leaf = |image: &TestImage| image.at(PageUse::Leaf, 1) + FIRST + 16;
-    assert_damage("leaf pos", "element", |image| {
-        image.put_u32(leaf(image) + 4, 17)
-    });
-    assert_damage("leaf pos", "element", |image| {
-        image.put_u32(leaf(image) + 4, u32::MAX)
-    });
-    assert_damage("leaf key size", "element", |image| {
-        image.put_u32(leaf(image) + 8, u32::MAX)
-    });
-    assert_damage("leaf key size", "element", |image| {
-        image.put_u32(leaf(image) + 8, 0)
-    });
-    assert_damage("leaf value size", "element", |image| {
-        image.put_u32(leaf(image) + 12, 4000)
-    });
-    assert_damage("leaf value size", "element", |image| {
-        image.put_u32(leaf(image) + 12, u32::MAX)
-    });
-    assert_damage("leaf flags", "element-flags", |image| {
-        image.put_u32(leaf(image), 1)
-    });
-    assert_damage("leaf flags", "element-flags", |image| {
-        image.put_u32(leaf(image), 2)
-    });
+    assert_damage("leaf pos", "element", |image| image.put_u32(leaf(image) + 4, 17));
+    assert_damage("leaf pos", "element", |image| image.put_u32(leaf(image) + 4, u32::MAX));
+    assert_damage("leaf key size", "element", |image| image.put_u32(leaf(image) + 8, u32::MAX));
+    assert_damage("leaf key size", "element", |image| image.put_u32(leaf(image) + 8, 0));
+    assert_damage("leaf value size", "element", |image| image.put_u32(leaf(image) + 12, 4000));
+    assert_damage("leaf value size", "element", |image| image.put_u32(leaf(image) + 12, u32::MAX));
+    assert_damage("leaf flags", "element-flags", |image| image.put_u32(leaf(image), 1));
+    assert_damage("leaf flags", "element-flags", |image| image.put_u32(leaf(image), 2));
     let branch = |image: &TestImage| image.at(PageUse::Branch, 0) + FIRST + 16;
-    assert_damage("branch pos", "element", |image| {
-        image.put_u32(branch(image), 9)
-    });
-    assert_damage("branch key size", "element", |image| {
-        image.put_u32(branch(image) + 4, u32::MAX)
-    });
+    assert_damage("branch pos", "element", |image| image.put_u32(branch(image), 9));
+    assert_damage("branch key size", "element", |image| image.put_u32(branch(image) + 4, u32::MAX));
     for page in [0, 1, u64::MAX, 10_000] {
         assert_damage("branch child", "page-out-of-range", |image| {
             image.put_u64(branch(image) + 8, page)
@@ -170,9 +141,7 @@ fn finds_wrong_order_and_unreachable_pages() {
     });
     assert_damage("a key above the next branch key", "key-order", |image| {
         let leaf = image.at(PageUse::Leaf, 0);
-        let at = image.bytes[leaf..leaf + 1024]
-            .windows(17)
-            .rposition(|key| *key == revision(6, 0));
+        let at = image.bytes[leaf..leaf + 1024].windows(17).rposition(|key| *key == revision(6, 0));
         let at = leaf + at.unwrap();
         image.bytes[at..at + 17].copy_from_slice(&revision(60, 0));
     });
@@ -190,14 +159,10 @@ fn finds_wrong_order_and_unreachable_pages() {
         let branch = image.at(PageUse::Branch, 0);
         image.put_u64(branch + FIRST + 8, (branch / 1024) as u64);
     });
-    assert_damage(
-        "a page neither used nor free",
-        "page-unreachable",
-        |image| {
-            let freelist = image.at(PageUse::Freelist, 0);
-            image.put_u16(freelist + COUNT, 1);
-        },
-    );
+    assert_damage("a page neither used nor free", "page-unreachable", |image| {
+        let freelist = image.at(PageUse::Freelist, 0);
+        image.put_u16(freelist + COUNT, 1);
+    });
     let mut image = image();
     let (leaf, freelist) = (image.at(PageUse::Leaf, 0), image.at(PageUse::Freelist, 0));
     image.put_u64(freelist + FIRST + 8, (leaf / 1024) as u64);
@@ -210,28 +175,14 @@ fn finds_wrong_order_and_unreachable_pages() {
 #[test]
 fn finds_damaged_freelist() {
     let at = |image: &TestImage| image.at(PageUse::Freelist, 0);
-    assert_damage("flags", "page-flags", |image| {
-        image.put_u16(at(image) + FLAGS, 2)
-    });
+    assert_damage("flags", "page-flags", |image| image.put_u16(at(image) + FLAGS, 2));
     assert_damage("id", "freelist", |image| image.put_u64(at(image) + ID, 3));
-    assert_damage("count", "freelist", |image| {
-        image.put_u16(at(image) + COUNT, 65535)
-    });
-    assert_damage("count", "freelist", |image| {
-        image.put_u16(at(image) + COUNT, 1000)
-    });
-    assert_damage("overflow", "page-overflow", |image| {
-        image.put_u32(at(image) + OVERFLOW, 9999)
-    });
-    assert_damage("number", "freelist", |image| {
-        image.put_u64(at(image) + FIRST, 1 << 40)
-    });
-    assert_damage("number", "freelist", |image| {
-        image.put_u64(at(image) + FIRST, 0)
-    });
-    assert_damage("order", "freelist", |image| {
-        image.put_u64(at(image) + FIRST, 3)
-    });
+    assert_damage("count", "freelist", |image| image.put_u16(at(image) + COUNT, 65535));
+    assert_damage("count", "freelist", |image| image.put_u16(at(image) + COUNT, 1000));
+    assert_damage("overflow", "page-overflow", |image| image.put_u32(at(image) + OVERFLOW, 9999));
+    assert_damage("number", "freelist", |image| image.put_u64(at(image) + FIRST, 1 << 40));
+    assert_damage("number", "freelist", |image| image.put_u64(at(image) + FIRST, 0));
+    assert_damage("order", "freelist", |image| image.put_u64(at(image) + FIRST, 3));
 }
 
 /// Changes both meta pages and fixes their checksums.
@@ -244,24 +195,14 @@ fn change_both_metas(image: &mut TestImage, change: impl Fn(&mut TestImage, usiz
 
 #[test]
 fn finds_damaged_meta_pages() {
-    for (offset, fault) in [
-        (16, "magic"),
-        (20, "version"),
-        (72, "checksum"),
-        (40, "checksum"),
-    ] {
+    for (offset, fault) in [(16, "magic"), (20, "version"), (72, "checksum"), (40, "checksum")] {
         for page in 0..2_usize {
             let mut image = image();
             image.bytes[page * 1024 + offset] ^= 0x10;
             let report = read(&image.snapshot());
             assert_eq!(report.verdict.name(), "suspect", "{page} {fault}");
             assert_eq!(report.verdict.reasons()[0].place.page, Some(page as u64));
-            assert!(
-                report.verdict.reasons()[0]
-                    .damage
-                    .to_string()
-                    .contains(fault)
-            );
+            assert!(report.verdict.reasons()[0].damage.to_string().contains(fault));
             assert_eq!(report.database.unwrap().revision, 90);
         }
         assert_damage("both", "no-meta", |image| {
@@ -288,11 +229,7 @@ fn finds_damaged_meta_pages() {
         let mut image = image();
         change_both_metas(&mut image, |image, at| image.put_u64(at + 56, pages));
         let (verdict, codes) = codes(&image.snapshot());
-        assert_eq!(
-            (verdict, codes.contains(&"short")),
-            ("invalid", true),
-            "{codes:?}"
-        );
+        assert_eq!((verdict, codes.contains(&"short")), ("invalid", true), "{codes:?}");
     }
 }
 
@@ -337,11 +274,9 @@ fn finds_damaged_buckets() {
         assert_eq!(codes(&not_a_bucket.snapshot()).1, ["not-a-bucket"]);
         let pos = image.bytes[element + 4..element + 8].try_into().unwrap();
         let value = element + u32::from_le_bytes(pos) as usize + 3;
-        for (at, number, code) in [
-            (0, 1, "page-out-of-range"),
-            (0, 200, "page-out-of-range"),
-            (8, 1, "bucket-sequence"),
-        ] {
+        for (at, number, code) in
+            [(0, 1, "page-out-of-range"), (0, 200, "page-out-of-range"), (8, 1, "bucket-sequence")]
+        {
             let mut damaged = image.clone();
             damaged.put_u64(value + at, number);
             assert_eq!(codes(&damaged.snapshot()).1.first(), Some(&code));
@@ -384,15 +319,8 @@ fn finds_invalid_revisions_and_records() {
     assert_bad_content("negative revision", "revision-key", |writer| {
         add_key(writer, revision(-1, 0), valid.clone())
     });
-    for value in [
-        &b"\xff\xff"[..],
-        b"\x0a\x7fk",
-        b"\x0a\x01k\x07",
-        &valid[..valid.len() - 1],
-    ] {
-        assert_bad_content("garbage", "record", |writer| {
-            add_key(writer, at(), value.to_vec())
-        });
+    for value in [&b"\xff\xff"[..], b"\x0a\x7fk", b"\x0a\x01k\x07", &valid[..valid.len() - 1]] {
+        assert_bad_content("garbage", "record", |writer| add_key(writer, at(), value.to_vec()));
     }
     for value in [
         record(b"", 95, 95, 1, b"v"),
@@ -403,9 +331,7 @@ fn finds_invalid_revisions_and_records() {
         record(b"k", 94, 95, 1, b"v"),
         record(b"k", 95, 95, -1, b"v"),
     ] {
-        assert_bad_content("contradiction", "record", |writer| {
-            add_key(writer, at(), value)
-        });
+        assert_bad_content("contradiction", "record", |writer| add_key(writer, at(), value));
     }
     let tombstone = [revision(95, 0), b"t".to_vec()].concat();
     for value in [vec![], valid.clone(), record(b"", 0, 0, 0, b"")] {
@@ -455,26 +381,13 @@ fn unknown_buckets_and_entries_are_only_suspect() {
     let mut unknown_bucket = writer();
     unknown_bucket.max_entries = usize::MAX;
     unknown_bucket.buckets.insert(b"newer".to_vec(), Vec::new());
-    assert_eq!(
-        codes(&unknown_bucket.build().snapshot()),
-        ("suspect", vec!["unknown-bucket"])
-    );
+    assert_eq!(codes(&unknown_bucket.build().snapshot()), ("suspect", vec!["unknown-bucket"]));
     let mut unknown_entry = writer();
-    unknown_entry
-        .buckets
-        .get_mut(&b"meta"[..])
-        .unwrap()
-        .push((b"zeta".to_vec(), vec![1]));
-    assert_eq!(
-        codes(&unknown_entry.build().snapshot()),
-        ("suspect", vec!["unknown-entry"])
-    );
+    unknown_entry.buckets.get_mut(&b"meta"[..]).unwrap().push((b"zeta".to_vec(), vec![1]));
+    assert_eq!(codes(&unknown_entry.build().snapshot()), ("suspect", vec!["unknown-entry"]));
     let mut missing_bucket = writer();
     missing_bucket.buckets.remove(&b"cluster"[..]);
-    assert_eq!(
-        codes(&missing_bucket.build().snapshot()),
-        ("suspect", vec!["missing-bucket"])
-    );
+    assert_eq!(codes(&missing_bucket.build().snapshot()), ("suspect", vec!["missing-bucket"]));
 }
 
 #[test]
@@ -484,63 +397,37 @@ fn finds_wrong_length_and_trailer() {
     let size = file.len();
     assert_eq!(codes(&[]), ("invalid", vec!["empty"]));
     for tiny in [1, 31, 32, 100, 544, 2048] {
-        assert_eq!(
-            codes(&file[..tiny]),
-            ("invalid", vec!["too-small"]),
-            "{tiny}"
-        );
+        assert_eq!(codes(&file[..tiny]), ("invalid", vec!["too-small"]), "{tiny}");
     }
     // The trailer is missing, completely or partly.
-    assert_eq!(
-        codes(&file[..size - 32]),
-        ("no-trailing-hash", vec!["missing-trailer"])
-    );
+    assert_eq!(codes(&file[..size - 32]), ("no-trailing-hash", vec!["missing-trailer"]));
     for missing in [1, 16, 31] {
-        assert_eq!(
-            codes(&file[..size - missing]),
-            ("invalid", vec!["length"]),
-            "{missing}"
-        );
+        assert_eq!(codes(&file[..size - missing]), ("invalid", vec!["length"]), "{missing}");
     }
     // Pages are missing, too.
     for missing in [33, 544, 1056, 4096 + 32, 5000] {
         let (verdict, codes) = codes(&file[..size - missing]);
-        assert_eq!(
-            (verdict, codes.contains(&"short")),
-            ("invalid", true),
-            "{missing} {codes:?}"
-        );
+        assert_eq!((verdict, codes.contains(&"short")), ("invalid", true), "{missing} {codes:?}");
     }
     // Bytes were appended.
     for extra in [1, 32, 480, 512, 1024] {
         let longer = [&file[..], &vec![0; extra]].concat();
         let (verdict, codes) = codes(&longer);
-        assert_eq!(
-            (verdict, codes.contains(&"appended")),
-            ("invalid", true),
-            "{extra} {codes:?}"
-        );
+        assert_eq!((verdict, codes.contains(&"appended")), ("invalid", true), "{extra} {codes:?}");
     }
     // The trailer doesn't match, because it or the content was changed.
     for at in [size - 1, size - 32, size - 33, 0, 5000] {
         let mut flipped = file.clone();
         flipped[at] ^= 1;
         let (verdict, codes) = codes(&flipped);
-        assert_eq!(
-            (verdict, codes.contains(&"trailer")),
-            ("invalid", true),
-            "{at} {codes:?}"
-        );
+        assert_eq!((verdict, codes.contains(&"trailer")), ("invalid", true), "{at} {codes:?}");
     }
     // There are extra bytes after the last page, and the hash includes them.
     let mut slack = image.clone();
     slack.bytes.extend([0; 2048]);
     assert_eq!(codes(&slack.snapshot()), ("suspect", vec!["slack"]));
     // Without a trailer, that's normal: this is what a running member's file looks like.
-    assert_eq!(
-        codes(&slack.bytes),
-        ("no-trailing-hash", vec!["missing-trailer"])
-    );
+    assert_eq!(codes(&slack.bytes), ("no-trailing-hash", vec!["missing-trailer"]));
 }
 
 #[test]
@@ -550,10 +437,7 @@ fn distinguishes_copied_databases_from_truncated_snapshots() {
         writer.newer = newer;
         let report = read(&writer.build().bytes);
         assert_eq!(report.verdict.name(), "no-trailing-hash");
-        assert!(
-            report.verdict.reasons()[0].to_string().contains(what),
-            "{what}"
-        );
+        assert!(report.verdict.reasons()[0].to_string().contains(what), "{what}");
     }
 }
 
@@ -568,25 +452,15 @@ fn verify_accepts_only_intact_files() {
     };
     let verified = verify_bytes(&image.snapshot(), false).unwrap();
     assert!(verified.has_trailing_hash());
-    assert_eq!(
-        verified.sha256(),
-        hex::encode(Sha256::digest(image.snapshot()))
-    );
-    assert_eq!(
-        verified.report().image_sha256,
-        hex::encode(Sha256::digest(&image.bytes))
-    );
+    assert_eq!(verified.sha256(), hex::encode(Sha256::digest(image.snapshot())));
+    assert_eq!(verified.report().image_sha256, hex::encode(Sha256::digest(&image.bytes)));
     let error = verify_bytes(&image.bytes, false).unwrap_err();
     assert_eq!(
         error.to_string(),
         "the snapshot is refused: the file ends without the SHA-256 that `etcdctl snapshot save` appends: a truncated snapshot (byte 22528)"
     );
     assert!(error.help().contains("allow the missing hash"));
-    assert!(
-        !verify_bytes(&image.bytes, true)
-            .unwrap()
-            .has_trailing_hash()
-    );
+    assert!(!verify_bytes(&image.bytes, true).unwrap().has_trailing_hash());
     let mut damaged = image.clone();
     damaged.put_u16(image.at(PageUse::Leaf, 0) + FLAGS, 0);
     let error = verify_bytes(&damaged.bytes, true).unwrap_err();

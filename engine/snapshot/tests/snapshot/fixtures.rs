@@ -24,9 +24,7 @@ pub struct MemberHash {
 }
 
 fn directory(version: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .join("../../tests/fixtures/snapshots")
-        .join(version)
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/snapshots").join(version)
 }
 
 impl Fixture {
@@ -60,12 +58,7 @@ impl Fixture {
                 hash: u32::try_from(number(&answer["hash"])).unwrap(),
             }
         };
-        self.expected["hashes"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(hash)
-            .collect()
+        self.expected["hashes"].as_array().unwrap().iter().map(hash).collect()
     }
 }
 

@@ -61,11 +61,7 @@ fn reads_trees_with_several_levels() {
     let mut writer = Writer::new(etcd(puts(40, b"value")));
     writer.max_entries = 2;
     let image = writer.build();
-    let branches = image
-        .pages
-        .iter()
-        .filter(|page| page.1 == PageUse::Branch)
-        .count();
+    let branches = image.pages.iter().filter(|page| page.1 == PageUse::Branch).count();
     assert!(branches > 20, "{branches}");
     assert_eq!(read(&image.snapshot()).verdict, SnapshotVerdict::Valid);
 }
@@ -79,11 +75,7 @@ fn reads_values_longer_than_a_page() {
             writer.page_size = page_size;
             let image = writer.build();
             let report = read(&image.snapshot());
-            assert_eq!(
-                report.verdict,
-                SnapshotVerdict::Valid,
-                "{length} {page_size}"
-            );
+            assert_eq!(report.verdict, SnapshotVerdict::Valid, "{length} {page_size}");
             let database = report.database.unwrap();
             assert_eq!(database.keys.largest_value, length as u64);
             hashes.push((length, database.hash));
@@ -138,10 +130,7 @@ fn counts_more_live_keys_than_the_sample_holds() {
             // No etcd creates a live key again, but if a file says so, the key still counts once.
             for main in count + 3..2 * count + 3 {
                 let key = format!("key-{:06}", main - count);
-                keys.push((
-                    revision(main, 0),
-                    record(key.as_bytes(), main, main, 1, b"v"),
-                ));
+                keys.push((revision(main, 0), record(key.as_bytes(), main, main, 1, b"v")));
             }
         }
         // One key is deleted. The last one that is created again is new.

@@ -60,26 +60,13 @@ fn cuts_have_the_hashes_that_members_reported() {
 fn names_the_revisions_that_it_has() {
     let fixture = Fixture::read("3.5.16", "compacted");
     let history = KeyHistory::of_source(fixture.bytes.clone()).unwrap();
-    let compacted = fixture
-        .hashes()
-        .iter()
-        .map(|hash| hash.compact_revision)
-        .max()
-        .unwrap();
+    let compacted = fixture.hashes().iter().map(|hash| hash.compact_revision).max().unwrap();
     assert_eq!(history.find_revision(Some(compacted)).unwrap(), compacted);
-    let error = try_cut(&fixture.bytes, compacted - 1)
-        .unwrap_err()
-        .to_string();
-    assert!(
-        error.ends_with(&format!("the oldest one in the snapshot is {compacted}")),
-        "{error}"
-    );
+    let error = try_cut(&fixture.bytes, compacted - 1).unwrap_err().to_string();
+    assert!(error.ends_with(&format!("the oldest one in the snapshot is {compacted}")), "{error}");
     for missing in [-1, 0, history.revision() + 1] {
         let error = history.find_revision(Some(missing)).unwrap_err();
-        assert!(
-            matches!(error, HistoryError::NoSuchRevision { .. }),
-            "{error}"
-        );
+        assert!(matches!(error, HistoryError::NoSuchRevision { .. }), "{error}");
     }
 }
 
@@ -104,10 +91,7 @@ fn adds_the_leases_that_live_keys_need() {
     for (at, added) in [(2, 0), (3, 1), (4, 2), (5, 1)] {
         let (file, cut) = try_cut(&bytes, at).unwrap();
         let verified = verify(file.path(), None, Allow::default()).unwrap();
-        assert_eq!(
-            (cut.added_leases, verified.database().leases),
-            (added, 1 + added as u64)
-        );
+        assert_eq!((cut.added_leases, verified.database().leases), (added, 1 + added as u64));
     }
 }
 
@@ -129,10 +113,8 @@ fn reads_around_damage_but_never_cuts_it() {
     let (mut lost_page, mut changed_value) = (whole.clone(), whole.clone());
     lost_page[at / 4096 * 4096..][..4096].fill(0);
     changed_value[at + 100] = b'w';
-    for (bytes, keys, what) in [
-        (lost_page, 180..199, "page"),
-        (changed_value, 199..200, "SHA-256"),
-    ] {
+    for (bytes, keys, what) in [(lost_page, 180..199, "page"), (changed_value, 199..200, "SHA-256")]
+    {
         let history = KeyHistory::of_source(bytes.clone()).unwrap();
         assert!(keys.contains(&state(&history, 202, usize::MAX).len()));
         history.check_hash().unwrap();
@@ -188,10 +170,5 @@ fn a_promoted_learner_votes_although_its_entry_is_outdated() {
     members.insert(0, (b"7".to_vec(), br#"{"id":7,"isLearner":true}"#.to_vec()));
     let history = KeyHistory::of_source(Writer::new(buckets).build().bytes).unwrap();
     let members = history.tail(b"probe").unwrap().members;
-    assert!(
-        members
-            .iter()
-            .map(|member| member.is_learner)
-            .eq([true, false])
-    );
+    assert!(members.iter().map(|member| member.is_learner).eq([true, false]));
 }

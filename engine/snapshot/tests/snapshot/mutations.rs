@@ -17,20 +17,14 @@ fn image() -> TestImage {
 }
 
 fn options() -> InspectOptions {
-    InspectOptions {
-        hash_kv: true,
-        ..InspectOptions::default()
-    }
+    InspectOptions { hash_kv: true, ..InspectOptions::default() }
 }
 
 /// Marks bytes whose changes can't be found: free pages, and unused parts of other pages.
 fn unchecked_bytes(image: &TestImage) -> Vec<bool> {
     let mut unchecked = vec![true; image.bytes.len()];
     let number = |at: usize, bytes: usize| {
-        image.bytes[at..at + bytes]
-            .iter()
-            .rev()
-            .fold(0, |sum, byte| sum << 8 | usize::from(*byte))
+        image.bytes[at..at + bytes].iter().rev().fold(0, |sum, byte| sum << 8 | usize::from(*byte))
     };
     for meta in [0, 1024] {
         unchecked[meta..meta + 80].fill(false);
@@ -74,10 +68,7 @@ fn finds_flipped_bits() {
             continue;
         }
         let database = report.database.unwrap();
-        assert_ne!(
-            database.hash, intact.hash,
-            "byte {at}, bit {bit}: damage not found"
-        );
+        assert_ne!(database.hash, intact.hash, "byte {at}, bit {bit}: damage not found");
         not_found += 1;
     }
     // Only hashes show changes in keys, values and names.
@@ -92,11 +83,7 @@ fn finds_truncation_at_every_length() {
     for length in 0..file.len() {
         let report = inspect_source(&&file[..length], &InspectOptions::default()).unwrap();
         let lacks_only_hash = length == file.len() - 32;
-        let expected = if lacks_only_hash {
-            "no-trailing-hash"
-        } else {
-            "invalid"
-        };
+        let expected = if lacks_only_hash { "no-trailing-hash" } else { "invalid" };
         assert_eq!(report.verdict.name(), expected, "{length}");
     }
 }

@@ -8,10 +8,7 @@ use runbook_snapshot::{
 };
 
 fn options() -> InspectOptions {
-    InspectOptions {
-        hash_kv: true,
-        ..InspectOptions::default()
-    }
+    InspectOptions { hash_kv: true, ..InspectOptions::default() }
 }
 
 #[test]
@@ -28,10 +25,7 @@ fn status_matches_etcdctl() {
         });
         let mut theirs = fixture.expected["status"].clone();
         // Since 3.5.17, etcdutl also prints the storage version.
-        if let Some(version) = theirs
-            .as_object_mut()
-            .and_then(|status| status.remove("version"))
-        {
+        if let Some(version) = theirs.as_object_mut().and_then(|status| status.remove("version")) {
             assert_eq!(database.version, version, "{}", fixture.name);
         }
         assert_eq!(ours, theirs, "{}", fixture.name);
@@ -74,14 +68,8 @@ fn refuses_revisions_outside_the_history() {
     let compacted = Fixture::read("3.5.30", "compacted");
     let hash = |revision, compact| hash_kv_source(&compacted.bytes, revision, compact);
     assert!(matches!(hash(27, 28), Err(HashKvError::Compacted { .. })));
-    assert!(matches!(
-        hash(32, 28),
-        Err(HashKvError::Future { last: 31, .. })
-    ));
-    assert!(matches!(
-        hash(31, 22),
-        Err(HashKvError::CompactedLater { file: 28, .. })
-    ));
+    assert!(matches!(hash(32, 28), Err(HashKvError::Future { last: 31, .. })));
+    assert!(matches!(hash(31, 22), Err(HashKvError::CompactedLater { file: 28, .. })));
 }
 
 #[test]
@@ -115,10 +103,7 @@ fn ids_match_a_restored_cluster() {
 fn lists_members_learners_and_removed_members() {
     for version in VERSIONS {
         let learner = Fixture::read(version, "learner");
-        let database = inspect_source(&learner.bytes, &options())
-            .unwrap()
-            .database
-            .unwrap();
+        let database = inspect_source(&learner.bytes, &options()).unwrap().database.unwrap();
         let mut theirs: Vec<(u64, bool)> = learner.expected["members"]["members"]
             .as_array()
             .unwrap()
@@ -126,25 +111,15 @@ fn lists_members_learners_and_removed_members() {
             .map(|member| (member["ID"].as_u64().unwrap(), member["isLearner"] == true))
             .collect();
         theirs.sort_unstable();
-        let mut ours: Vec<(u64, bool)> = database
-            .members
-            .iter()
-            .map(|member| (member.id, member.is_learner))
-            .collect();
+        let mut ours: Vec<(u64, bool)> =
+            database.members.iter().map(|member| (member.id, member.is_learner)).collect();
         ours.sort_unstable();
         assert_eq!(ours, theirs, "{version}");
-        let new_member = database
-            .members
-            .iter()
-            .find(|member| member.is_learner)
-            .unwrap();
+        let new_member = database.members.iter().find(|member| member.is_learner).unwrap();
         assert_eq!(new_member.peer_urls, ["http://127.0.0.9:2380"]);
 
         let removed = Fixture::read(version, "removed");
-        let database = inspect_source(&removed.bytes, &options())
-            .unwrap()
-            .database
-            .unwrap();
+        let database = inspect_source(&removed.bytes, &options()).unwrap().database.unwrap();
         assert_eq!(database.members_removed, [new_member.id], "{version}");
         assert_eq!(database.members.len(), 1, "{version}");
     }
@@ -174,18 +149,11 @@ fn counts_live_keys_and_reads_compactions() {
     for version in VERSIONS {
         let read = |name| {
             let fixture = Fixture::read(version, name);
-            inspect_source(&fixture.bytes, &options())
-                .unwrap()
-                .database
-                .unwrap()
+            inspect_source(&fixture.bytes, &options()).unwrap().database.unwrap()
         };
         let before = read("before");
         assert_eq!((before.revision, before.compact_revision), (31, -1));
-        assert_eq!(
-            (before.total_key_36, before.keys.tombstones),
-            (5, 10),
-            "{version}"
-        );
+        assert_eq!((before.total_key_36, before.keys.tombstones), (5, 10), "{version}");
         let compacted = read("compacted");
         assert_eq!((compacted.revision, compacted.compact_revision), (31, 28));
         assert_eq!(compacted.total_key_36, 5, "{version}");
@@ -193,14 +161,8 @@ fn counts_live_keys_and_reads_compactions() {
         assert_eq!(read("emptied").total_key_36, 0, "{version}");
     }
     let bumped = Fixture::read("3.5.30", "bumped");
-    let database = inspect_source(&bumped.bytes, &options())
-        .unwrap()
-        .database
-        .unwrap();
-    assert_eq!(
-        (database.revision, database.compact_revision),
-        (1_000_032, 1_000_031)
-    );
+    let database = inspect_source(&bumped.bytes, &options()).unwrap().database.unwrap();
+    assert_eq!((database.revision, database.compact_revision), (1_000_032, 1_000_031));
     assert_eq!(database.keys.placeholders, 1);
 }
 
@@ -208,30 +170,14 @@ fn counts_live_keys_and_reads_compactions() {
 fn finds_compatible_servers() {
     let compatibility = |version| {
         let plain = Fixture::read(version, "plain");
-        inspect_source(&plain.bytes, &options())
-            .unwrap()
-            .database
-            .unwrap()
-            .server_fit
+        inspect_source(&plain.bytes, &options()).unwrap().database.unwrap().server_fit
     };
     assert_eq!(compatibility("3.4.23").least, Some(MinorVersion(3, 4)));
-    assert_eq!(
-        compatibility("3.4.23").with(MinorVersion(3, 5)),
-        Compatibility::Reads
-    );
+    assert_eq!(compatibility("3.4.23").with(MinorVersion(3, 5)), Compatibility::Reads);
     assert_eq!(compatibility("3.5.16").least, Some(MinorVersion(3, 5)));
-    assert_eq!(
-        compatibility("3.5.16").with(MinorVersion(3, 4)),
-        Compatibility::Downgrade
-    );
-    assert_eq!(
-        compatibility("3.5.30").with(MinorVersion(3, 6)),
-        Compatibility::Reads
-    );
-    assert_eq!(
-        compatibility("3.4.23").with(MinorVersion(3, 6)),
-        Compatibility::SkipsAMinor
-    );
+    assert_eq!(compatibility("3.5.16").with(MinorVersion(3, 4)), Compatibility::Downgrade);
+    assert_eq!(compatibility("3.5.30").with(MinorVersion(3, 6)), Compatibility::Reads);
+    assert_eq!(compatibility("3.4.23").with(MinorVersion(3, 6)), Compatibility::SkipsAMinor);
 }
 
 #[test]

@@ -16,23 +16,15 @@ fn image(count: i64, value: u8) -> TestImage {
 }
 
 fn without_page_of(image: &TestImage, text: &str) -> Vec<u8> {
-    let (mut bytes, start) = (
-        image.bytes.clone(),
-        image.find(text.as_bytes()) / PAGE * PAGE,
-    );
+    let (mut bytes, start) = (image.bytes.clone(), image.find(text.as_bytes()) / PAGE * PAGE);
     bytes[start..start + PAGE].fill(0);
     bytes
 }
 
 fn saved(damaged: &[u8], others: &[&[u8]]) -> Result<Salvage, SalvageError> {
     let out = tempfile::NamedTempFile::new().unwrap();
-    let others: Vec<_> = others
-        .iter()
-        .map(|bytes| SalvageSource {
-            file: bytes,
-            is_of_cluster: false,
-        })
-        .collect();
+    let others: Vec<_> =
+        others.iter().map(|bytes| SalvageSource { file: bytes, is_of_cluster: false }).collect();
     let report = salvage(&damaged, &others, None, out.as_file())?;
     let verified = verify(out.path(), None, Allow::default()).unwrap();
     assert_eq!(verified.database().total_key_36, report.keys);
@@ -42,9 +34,7 @@ fn saved(damaged: &[u8], others: &[&[u8]]) -> Result<Salvage, SalvageError> {
 #[test]
 fn a_lost_leaf_costs_exactly_its_revisions() {
     let report = saved(&without_page_of(&image(500, 1), "key-000250"), &[]).unwrap();
-    let [range] = report.missing[..] else {
-        panic!("{report:?}")
-    };
+    let [range] = report.missing[..] else { panic!("{report:?}") };
     let lost = range.first..=range.last.unwrap();
     assert!(lost.contains(&250) && !report.is_complete());
     assert_eq!(report.keys, 499 - lost.count() as u64);
@@ -52,11 +42,7 @@ fn a_lost_leaf_costs_exactly_its_revisions() {
 
 #[test]
 fn a_broken_freelist_costs_nothing() {
-    let mut image = Writer {
-        freelist: true,
-        ..Writer::new(etcd(puts(500, b"x")))
-    }
-    .build();
+    let mut image = Writer { freelist: true, ..Writer::new(etcd(puts(500, b"x"))) }.build();
     let at = image.at(PageUse::Freelist, 0);
     image.bytes[at..at + PAGE].fill(0xff);
     let report = saved(&image.bytes, &[]).unwrap();
@@ -85,9 +71,7 @@ fn rewritten(snapshot: &[u8]) -> [Vec<u8>; 5] {
     without_prefix(path, b"key-00025", out[1].as_file()).unwrap();
     without_auth(path, out[2].as_file()).unwrap();
     let verified = verify(path, None, allow).unwrap();
-    verified
-        .defragment(&Revocation::default(), out[3].path())
-        .unwrap();
+    verified.defragment(&Revocation::default(), out[3].path()).unwrap();
     let damaged = without_page_of(&image(500, 1), "key-000100");
     salvage(&damaged.as_slice(), &[], None, out[4].as_file()).unwrap();
     out.map(|file| std::fs::read(file.path()).unwrap())
@@ -106,11 +90,7 @@ fn a_rewritten_snapshot_fills_no_hole() {
 #[test]
 fn no_snapshot_of_etcd_counts_as_rewritten() {
     for fixture in crate::fixtures::all() {
-        assert!(
-            !is_rewritten(&fixture.bytes.as_slice()).unwrap(),
-            "{}",
-            fixture.name
-        );
+        assert!(!is_rewritten(&fixture.bytes.as_slice()).unwrap(), "{}", fixture.name);
     }
 }
 
@@ -149,10 +129,7 @@ fn a_replay_has_to_give_the_records_that_are_left() {
     let mut thinned = all.clone();
     thinned.remove(198);
     assert_eq!(contradiction(&corrupt, &thinned, 300, 77), None);
-    assert_eq!(
-        contradiction(&compacted(300).0, &thinned, 300, 77),
-        Some(200)
-    );
+    assert_eq!(contradiction(&compacted(300).0, &thinned, 300, 77), Some(200));
 }
 
 #[test]
@@ -168,10 +145,7 @@ fn without_meta_pages_the_end_is_unknown() {
     let mut bytes = image(500, 1).bytes;
     bytes[..2 * PAGE].fill(0);
     let report = saved(&bytes, &[]).unwrap();
-    assert_eq!(
-        (report.keys, report.missing.last().unwrap().last),
-        (499, None)
-    );
+    assert_eq!((report.keys, report.missing.last().unwrap().last), (499, None));
     assert!(report.losses()[1].contains("free or unlinked pages"));
 }
 
@@ -202,16 +176,10 @@ fn an_older_root_vouches_for_no_compacted_revision() {
     image.bytes.copy_within(keys..root + PAGE, keys - 32);
     image.put_u16(root + 10, count as u16 - 2);
     for at in 0..count - 2 {
-        image.put_u32(
-            root + 16 + 16 * at,
-            (16 * (count - 2 - at) + 17 * at) as u32,
-        );
+        image.put_u32(root + 16 + 16 * at, (16 * (count - 2 - at) + 17 * at) as u32);
     }
     let report = saved(&image.bytes, &[]).unwrap();
-    assert_eq!(
-        (report.missing[0].first, report.missing[0].last),
-        (1, Some(300))
-    );
+    assert_eq!((report.missing[0].first, report.missing[0].last), (1, Some(300)));
     assert_eq!(report.keys, 499);
 }
 
@@ -243,10 +211,7 @@ fn a_value_is_dropped_if_nothing_confirms_the_sector_with_its_end() {
 #[test]
 fn lost_authentication_is_named() {
     let report = saved(&without_page_of(&image(500, 1), "authEnabled"), &[]).unwrap();
-    assert!(
-        report.losses().concat().contains("AUTHENTICATION IS OFF"),
-        "{report:?}"
-    );
+    assert!(report.losses().concat().contains("AUTHENTICATION IS OFF"), "{report:?}");
 }
 
 #[test]
@@ -294,9 +259,7 @@ proptest! {
 fn with_hash_of(mut bytes: Vec<u8>, original: &[u8]) -> Vec<u8> {
     bytes.extend(
         hex::decode(
-            runbook_snapshot::inspect_source(&original, &Default::default())
-                .unwrap()
-                .sha256,
+            runbook_snapshot::inspect_source(&original, &Default::default()).unwrap().sha256,
         )
         .unwrap(),
     );
@@ -318,10 +281,7 @@ fn a_filled_gap_does_not_mend_a_wrong_hash() {
     let original = image(500, 1);
     let damaged = with_hash_of(without_page_of(&original, "key-000250"), &original.bytes);
     let report = saved(&damaged, &[&without_page_of(&original, "key-000100")]).unwrap();
-    assert!(
-        report.keys == 499 && report.losses().concat().contains("hash is wrong"),
-        "{report:?}"
-    );
+    assert!(report.keys == 499 && report.losses().concat().contains("hash is wrong"), "{report:?}");
     let twin = with_hash_of(original.bytes.clone(), &original.bytes);
     assert!(saved(&damaged, &[&twin]).unwrap().is_complete());
 }

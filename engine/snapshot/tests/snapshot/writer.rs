@@ -56,12 +56,8 @@ impl Writer {
 
     pub fn build(&self) -> TestImage {
         let page_size = self.page_size;
-        let mut image = TestImage {
-            bytes: vec![0; 2 * page_size],
-            page_size,
-            root: 0,
-            pages: Vec::new(),
-        };
+        let mut image =
+            TestImage { bytes: vec![0; 2 * page_size], page_size, root: 0, pages: Vec::new() };
         let first_free = 2;
         for id in first_free..first_free + self.free {
             image.bytes.extend(vec![0xaa; page_size]);
@@ -90,10 +86,8 @@ impl Writer {
     }
 
     fn bucket(&self, image: &mut TestImage, entries: &Entries) -> Vec<u8> {
-        let leaf: Vec<_> = entries
-            .iter()
-            .map(|(key, value)| (0, key.clone(), value.clone()))
-            .collect();
+        let leaf: Vec<_> =
+            entries.iter().map(|(key, value)| (0, key.clone(), value.clone())).collect();
         let data = leaf_data(&leaf);
         let mut value = vec![0; 16];
         if self.inline && data.len() + 16 <= self.page_size / 4 {
@@ -113,12 +107,7 @@ impl Writer {
             let sizes = rest.iter().map(|e| 16 + e.1.len() + e.2.len());
             let (page, after) = rest.split_at(self.entries_per_page(sizes));
             let id = image.page(PageUse::Leaf, page.len() as u16, &leaf_data(page));
-            level.push((
-                page.first()
-                    .map(|entry| entry.1.clone())
-                    .unwrap_or_default(),
-                id,
-            ));
+            level.push((page.first().map(|entry| entry.1.clone()).unwrap_or_default(), id));
             rest = after;
             if rest.is_empty() {
                 break;
@@ -185,9 +174,8 @@ impl TestImage {
     /// Fixes a meta page's checksum.
     pub fn sum_meta(&mut self, index: u64) {
         let at = index as usize * self.page_size;
-        let sum = self.bytes[at + 16..at + 72]
-            .iter()
-            .fold(0xcbf2_9ce4_8422_2325_u64, |sum, byte| {
+        let sum =
+            self.bytes[at + 16..at + 72].iter().fold(0xcbf2_9ce4_8422_2325_u64, |sum, byte| {
                 (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
             });
         self.bytes[at + 72..at + 80].copy_from_slice(&sum.to_le_bytes());
@@ -208,17 +196,10 @@ impl TestImage {
 
     /// Offset of the only occurrence of some bytes.
     pub fn find(&self, bytes: &[u8]) -> usize {
-        let mut found = self
-            .bytes
-            .windows(bytes.len())
-            .enumerate()
-            .filter(|(_, here)| *here == bytes);
+        let mut found =
+            self.bytes.windows(bytes.len()).enumerate().filter(|(_, here)| *here == bytes);
         let at = found.next().unwrap().0;
-        assert!(
-            found.next().is_none(),
-            "{} occurs twice",
-            bytes.escape_ascii()
-        );
+        assert!(found.next().is_none(), "{} occurs twice", bytes.escape_ascii());
         at
     }
 
@@ -315,10 +296,7 @@ pub fn puts(count: i64, value: &[u8]) -> Entries {
     let mut entries: Entries = (2..2 + count)
         .map(|main| {
             let key = format!("key-{main:06}");
-            (
-                revision(main, 0),
-                record(key.as_bytes(), main, main, 1, value),
-            )
+            (revision(main, 0), record(key.as_bytes(), main, main, 1, value))
         })
         .collect();
     let tombstone = [revision(2 + count, 0), b"t".to_vec()].concat();
@@ -333,23 +311,14 @@ pub fn etcd(keys: Entries) -> BTreeMap<Vec<u8>, Entries> {
     let number = |number: u64| number.to_be_bytes().to_vec();
     [
         ("alarm", vec![]),
-        (
-            "auth",
-            vec![
-                (text("authEnabled"), vec![0]),
-                (text("authRevision"), number(1)),
-            ],
-        ),
+        ("auth", vec![(text("authEnabled"), vec![0]), (text("authRevision"), number(1))]),
         ("authRoles", vec![]),
         ("authUsers", vec![]),
         ("cluster", vec![(text("clusterVersion"), text("3.5.0"))]),
         ("key", keys),
         ("lease", vec![(number(7), vec![0x08, 7, 0x10, 60])]),
         ("members", vec![(text("8e9e05c52164694d"), member.to_vec())]),
-        (
-            "members_removed",
-            vec![(text("8e9e05c52164694e"), text("removed"))],
-        ),
+        ("members_removed", vec![(text("8e9e05c52164694e"), text("removed"))]),
         (
             "meta",
             vec![

@@ -8,9 +8,7 @@ use super::scanner::{Command, Document, Item, Places, Scanned, Scanner, Word, va
 use super::words::Around;
 
 /// Reserved words after which a command begins.
-const KEYWORDS: [&str; 9] = [
-    "!", "{", "do", "elif", "else", "if", "then", "until", "while",
-];
+const KEYWORDS: [&str; 9] = ["!", "{", "do", "elif", "else", "if", "then", "until", "while"];
 
 /// How far to look for the `))` that makes `((` arithmetic.
 const MAX_EXPRESSION: usize = 1000;
@@ -218,10 +216,7 @@ impl Scanner<'_> {
         while arrows < 2 && self.eat(">&|") {}
         while self.eat(" \t") {}
         let (word, index) = (self.word()?, self.documents.len());
-        let mut document = Document {
-            strips_tabs,
-            ..Document::default()
-        };
+        let mut document = Document { strips_tabs, ..Document::default() };
         match arrows {
             2 => {
                 self.refuse(&word.items, Refusal::Delimiter);

@@ -132,9 +132,7 @@ fn allowed_in(place: &Place, is_simple: bool, is_whole_word: bool) -> Allowed {
     let allowed = match place.quoting {
         Quoting::Single if is_simple => Allowed::Without("'"),
         Quoting::Double if is_simple => Allowed::Without("\"$`\\"),
-        quoting => Allowed::Word {
-            may_be_empty: quoting != Quoting::Bare || !is_whole_word,
-        },
+        quoting => Allowed::Word { may_be_empty: quoting != Quoting::Bare || !is_whole_word },
     };
     allowed.and(place.allowed)
 }

@@ -54,9 +54,7 @@ impl Allowed {
             (Self::Any, only) | (only, Self::Any) => only,
             (Self::Integer, _) | (_, Self::Integer) => Self::Integer,
             _ if self == other => self,
-            _ => Self::Word {
-                may_be_empty: false,
-            },
+            _ => Self::Word { may_be_empty: false },
         }
     }
 

@@ -141,11 +141,7 @@ impl<'a> Scanner<'a> {
 
     /// Places a value, unless it was already refused.
     pub(super) fn place(&mut self, value: usize, quoting: Quoting, allowed: Allowed) {
-        self.places.entry(value).or_insert(Ok(Place {
-            quoting,
-            allowed,
-            inner: None,
-        }));
+        self.places.entry(value).or_insert(Ok(Place { quoting, allowed, inner: None }));
     }
 
     /// Refuses the values among these items.

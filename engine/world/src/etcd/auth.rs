@@ -31,12 +31,8 @@ impl<F: Forward> Members<F> {
     ) -> Result<AuthFacts, String> {
         let credentials = self.credentials(spec).map_err(|e| e.to_string())?;
         let own = self.user(spec).map_err(|e| e.to_string())?;
-        let own = own.map(|user| {
-            (
-                user.name,
-                SecretText::new(user.password.expose_secret().to_owned()),
-            )
-        });
+        let own =
+            own.map(|user| (user.name, SecretText::new(user.password.expose_secret().to_owned())));
         let connection = self
             .routes()
             .connect(spec, &credentials, CONNECT_LIMIT)
@@ -44,9 +40,7 @@ impl<F: Forward> Members<F> {
             .map_err(|e| e.to_string())?;
         let logins = Logins::from_iter(logins.iter().chain(&own).cloned());
         Ok(AuthFacts {
-            state: read_state(&connection, &logins)
-                .await
-                .map_err(|e| e.to_string())?,
+            state: read_state(&connection, &logins).await.map_err(|e| e.to_string())?,
             login: own.map(|(name, password)| (name, Some(password))),
         })
     }
@@ -56,9 +50,7 @@ async fn read_state(
     connection: &MemberConnection,
     logins: &Logins,
 ) -> Result<AuthState, CallError> {
-    connection
-        .call("user list", READ_LIMIT, |client| read(client, logins))
-        .await
+    connection.call("user list", READ_LIMIT, |client| read(client, logins)).await
 }
 
 /// Reads the one user or role that a change is about, or else whether authentication is on.
@@ -115,23 +107,16 @@ async fn read(client: Client, logins: &Logins) -> Result<AuthState, Error> {
     let users = auth.user_list().await?;
     for names in users.users().chunks(CALLS_AT_ONCE) {
         let calls: Vec<_> = names.iter().map(|name| read_user(&client, name)).collect();
-        state
-            .users
-            .extend(try_join_all(calls).await?.into_iter().flatten());
+        state.users.extend(try_join_all(calls).await?.into_iter().flatten());
     }
     let roles = auth.role_list().await?;
     for names in roles.roles().chunks(CALLS_AT_ONCE) {
         let calls: Vec<_> = names.iter().map(|name| read_role(&client, name)).collect();
-        state
-            .roles
-            .extend(try_join_all(calls).await?.into_iter().flatten());
+        state.roles.extend(try_join_all(calls).await?.into_iter().flatten());
     }
     state.is_enabled = is_enabled(&client).await?;
     for (name, password) in logins {
-        if let Some(user) = state
-            .users
-            .get_mut(name)
-            .filter(|user| user.password.is_none())
+        if let Some(user) = state.users.get_mut(name).filter(|user| user.password.is_none())
             && accepts(&client, name, password.expose()).await? == Some(true)
         {
             user.password = Some(password.clone());
@@ -142,11 +127,7 @@ async fn read(client: Client, logins: &Logins) -> Result<AuthState, Error> {
 
 /// None while authentication is off.
 async fn accepts(client: &Client, user: &str, password: &str) -> Result<Option<bool>, Error> {
-    match client
-        .auth_client()
-        .authenticate(user.to_owned(), password.to_owned())
-        .await
-    {
+    match client.auth_client().authenticate(user.to_owned(), password.to_owned()).await {
         Ok(_) => Ok(Some(true)),
         Err(error) if error.to_string().contains("authentication failed") => Ok(Some(false)),
         Err(error) if error.to_string().contains("authentication is not enabled") => Ok(None),
@@ -163,61 +144,40 @@ const fn type_of(permission: Permission) -> PermissionType {
 }
 
 fn read_permission(found: &etcd_client::Permission) -> Option<(KeyRange, Permission)> {
-    let keys = KeyRange {
-        start: KeyName(found.key().to_vec()),
-        end: KeyName(found.range_end().to_vec()),
-    };
-    let permission = Permission::ALL
-        .into_iter()
-        .find(|one| type_of(*one) as i32 == found.get_type())?;
+    let keys =
+        KeyRange { start: KeyName(found.key().to_vec()), end: KeyName(found.range_end().to_vec()) };
+    let permission =
+        Permission::ALL.into_iter().find(|one| type_of(*one) as i32 == found.get_type())?;
     Some((keys, permission))
 }
 
 fn text_of(password: &Password) -> Result<&str, Error> {
-    let missing = || {
-        Error::InvalidArgs(format!(
-            "the secret `{}` wasn't given",
-            password.secret.parameter
-        ))
-    };
-    password
-        .text
-        .as_ref()
-        .map(SecretText::expose)
-        .ok_or_else(missing)
+    let missing =
+        || Error::InvalidArgs(format!("the secret `{}` wasn't given", password.secret.parameter));
+    password.text.as_ref().map(SecretText::expose).ok_or_else(missing)
 }
 
 pub(super) async fn send(client: Client, change: &AuthChange) -> Result<(), Error> {
     let mut auth = client.auth_client();
     match change {
         AuthChange::AddUser { user, password } => {
-            let options = password
-                .is_none()
-                .then(|| UserAddOptions::new().with_no_pwd());
+            let options = password.is_none().then(|| UserAddOptions::new().with_no_pwd());
             let password = password.as_ref().map_or(Ok(""), text_of)?;
             auth.user_add(user, password, options).await.map(drop)
         }
-        AuthChange::SetPassword { user, password } => auth
-            .user_change_password(user, text_of(password)?)
-            .await
-            .map(drop),
+        AuthChange::SetPassword { user, password } => {
+            auth.user_change_password(user, text_of(password)?).await.map(drop)
+        }
         AuthChange::DeleteUser { user } => auth.user_delete(user).await.map(drop),
         AuthChange::GrantRole { user, role } => auth.user_grant_role(user, role).await.map(drop),
         AuthChange::RevokeRole { user, role } => auth.user_revoke_role(user, role).await.map(drop),
         AuthChange::AddRole { role } => auth.role_add(role).await.map(drop),
         AuthChange::DeleteRole { role } => auth.role_delete(role).await.map(drop),
-        AuthChange::SetPermission {
-            role,
-            keys,
-            permission,
-        } => {
+        AuthChange::SetPermission { role, keys, permission } => {
             let (start, end) = (keys.start.0.clone(), keys.end.0.clone());
             let Some(permission) = permission else {
                 let options = RoleRevokePermissionOptions::new().with_range_end(end);
-                return auth
-                    .role_revoke_permission(role, start, Some(options))
-                    .await
-                    .map(drop);
+                return auth.role_revoke_permission(role, start, Some(options)).await.map(drop);
             };
             let granted =
                 etcd_client::Permission::new(type_of(*permission), start).with_range_end(end);

@@ -62,9 +62,7 @@ impl<F: Forward> ClusterApi for InventoryMembers<'_, F> {
         change: &AuthChange,
     ) -> Result<AuthState, FailedCall> {
         let connection = self.connect(host).await.map_err(FailedCall::Refused)?;
-        auth::read_subject(&connection, change)
-            .await
-            .map_err(failed_call)
+        auth::read_subject(&connection, change).await.map_err(failed_call)
     }
 
     async fn call(
@@ -111,19 +109,11 @@ async fn send(mut client: Client, call: ApiCall<'_>) -> Result<(), etcd_client::
         ApiCall::Defragment => client.defragment().await.map(drop),
         ApiCall::EnableDowngrade { version } => {
             let enable = DowngradeOptions::Enable(version.to_owned());
-            client
-                .maintenance_client()
-                .downgrade(enable)
-                .await
-                .map(drop)
+            client.maintenance_client().downgrade(enable).await.map(drop)
         }
         ApiCall::CancelDowngrade => {
             let cancel = DowngradeOptions::Cancel;
-            client
-                .maintenance_client()
-                .downgrade(cancel)
-                .await
-                .map(drop)
+            client.maintenance_client().downgrade(cancel).await.map(drop)
         }
         ApiCall::DisarmAlarm(alarm) => {
             let kind = match alarm.kind.as_str() {

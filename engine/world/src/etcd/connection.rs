@@ -60,9 +60,7 @@ pub struct MemberConnection {
 
 impl std::fmt::Debug for MemberConnection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MemberConnection")
-            .field("endpoint", &self.endpoint)
-            .finish_non_exhaustive()
+        f.debug_struct("MemberConnection").field("endpoint", &self.endpoint).finish_non_exhaustive()
     }
 }
 
@@ -87,15 +85,7 @@ impl MemberConnection {
     ) -> Result<Self, ConnectError> {
         let endpoint = self.endpoint.clone();
         let deadline = Instant::now() + limit;
-        Self::with_window(
-            stream,
-            spec,
-            endpoint,
-            &self.credentials,
-            deadline,
-            NARROW_WINDOW,
-        )
-        .await
+        Self::with_window(stream, spec, endpoint, &self.credentials, deadline, NARROW_WINDOW).await
     }
 
     async fn with_window(
@@ -287,13 +277,8 @@ impl MemberConnection {
             etcd_client::Error::TransportError(error) => root_cause(&error),
             other => other.to_string(),
         };
-        explain_broken_connection(
-            self.recorder.record(),
-            &self.endpoint,
-            &self.credentials,
-            &text,
-        )
-        .into()
+        explain_broken_connection(self.recorder.record(), &self.endpoint, &self.credentials, &text)
+            .into()
     }
 }
 
@@ -332,11 +317,8 @@ fn explain_broken_connection(
         );
     }
     let why = record.error.unwrap_or_else(|| text.to_owned());
-    let through = if endpoint.route == Route::Kubectl {
-        " through `kubectl port-forward`"
-    } else {
-        ""
-    };
+    let through =
+        if endpoint.route == Route::Kubectl { " through `kubectl port-forward`" } else { "" };
     ConnectError::new(
         SilentCause::Error,
         format!("the connection to {endpoint}{through} broke: {why}"),
@@ -381,13 +363,7 @@ async fn start_tls(
     };
     match tls::handshake(stream, tls, &spec.address, certificate).await {
         Ok(stream) => Ok(Box::new(stream)),
-        Err(error) => Err(tls::explain_handshake_error(
-            &error,
-            tls,
-            certificate,
-            endpoint,
-            now(),
-        )),
+        Err(error) => Err(tls::explain_handshake_error(&error, tls, certificate, endpoint, now())),
     }
 }
 
@@ -406,9 +382,7 @@ async fn http2_clients(
     let connector = tower::service_fn(move |_| {
         let stream = once.lock().unwrap_or_else(|e| e.into_inner()).take();
         async move {
-            stream
-                .map(TokioIo::new)
-                .ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected))
+            stream.map(TokioIo::new).ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected))
         }
     });
     let channel = Endpoint::from_shared(format!("http://{}", endpoint.authority))?
@@ -436,18 +410,16 @@ async fn http2_clients(
 fn explain_connect_error(error: &io::Error, endpoint: &ClientEndpoint) -> ConnectError {
     use io::ErrorKind as Kind;
     match error.kind() {
-        Kind::ConnectionRefused => ConnectError::new(
-            SilentCause::Refused,
-            format!("{endpoint} refuses connections"),
-        ),
+        Kind::ConnectionRefused => {
+            ConnectError::new(SilentCause::Refused, format!("{endpoint} refuses connections"))
+        }
         Kind::HostUnreachable | Kind::NetworkUnreachable => ConnectError::new(
             SilentCause::HostUnreachable,
             format!("no route to {endpoint}: {error}"),
         ),
-        Kind::TimedOut => ConnectError::new(
-            SilentCause::Timeout,
-            format!("no connection to {endpoint}: {error}"),
-        ),
+        Kind::TimedOut => {
+            ConnectError::new(SilentCause::Timeout, format!("no connection to {endpoint}: {error}"))
+        }
         _ => ConnectError::new(
             SilentCause::HostUnreachable,
             format!("no connection to {endpoint}: {error}"),

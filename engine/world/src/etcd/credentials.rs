@@ -69,23 +69,14 @@ pub(crate) struct Identity {
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
     #[error("cannot read `{}`: {source}", path.display())]
-    File {
-        path: PathBuf,
-        source: std::io::Error,
-    },
+    File { path: PathBuf, source: std::io::Error },
     #[error("`{}` {fault}", path.display())]
-    Invalid {
-        path: PathBuf,
-        fault: CertificateFault,
-    },
+    Invalid { path: PathBuf, fault: CertificateFault },
     /// A certificate without its key, or a key without its certificate.
     #[error("`{}` exists, but `{}` doesn't", present.display(), absent.display())]
     Incomplete { present: PathBuf, absent: PathBuf },
     #[error("cannot read the password file `{}`: {source}", path.display())]
-    PasswordFile {
-        path: PathBuf,
-        source: std::io::Error,
-    },
+    PasswordFile { path: PathBuf, source: std::io::Error },
 }
 
 impl CredentialsError {
@@ -117,17 +108,11 @@ impl CredentialsError {
 impl Credentials {
     /// For members whose scheme is http.
     pub fn plain() -> Self {
-        Self {
-            tls: None,
-            login: None,
-        }
+        Self { tls: None, login: None }
     }
 
     fn with_tls(tls: TlsCredentials) -> Self {
-        Self {
-            tls: Some(Arc::new(tls)),
-            login: None,
-        }
+        Self { tls: Some(Arc::new(tls)), login: None }
     }
 
     /// Loads the credentials for a member: the given files, and `ca.crt`, `client.crt` and
@@ -167,26 +152,14 @@ impl Credentials {
     pub fn from_ca(source: &str, pem: &str) -> Result<Self, CredentialsError> {
         let ca = PathBuf::from(source);
         let trust = Trust::from_pem(pem).map_err(|fault| invalid(&ca, fault))?;
-        Ok(Self::with_tls(TlsCredentials {
-            ca,
-            trust,
-            identity: None,
-            server_name: None,
-        }))
+        Ok(Self::with_tls(TlsCredentials { ca, trust, identity: None, server_name: None }))
     }
 
     /// For a member with `auto-tls`, whose certificate was read from its host.
     pub fn pinned(source: &str, pem: &str) -> Result<Self, CredentialsError> {
         let ca = PathBuf::from(source);
-        let trust = Trust::from_pem(pem)
-            .map_err(|fault| invalid(&ca, fault))?
-            .pinned();
-        Ok(Self::with_tls(TlsCredentials {
-            ca,
-            trust,
-            identity: None,
-            server_name: None,
-        }))
+        let trust = Trust::from_pem(pem).map_err(|fault| invalid(&ca, fault))?.pinned();
+        Ok(Self::with_tls(TlsCredentials { ca, trust, identity: None, server_name: None }))
     }
 
     /// Checks what can be checked locally at `now` (seconds since the epoch): both certificates are
@@ -195,9 +168,7 @@ impl Credentials {
         let Some(tls) = &self.tls else {
             return Ok(());
         };
-        tls.trust
-            .check_validity(now)
-            .map_err(|fault| invalid(&tls.ca, fault))?;
+        tls.trust.check_validity(now).map_err(|fault| invalid(&tls.ca, fault))?;
         match &tls.identity {
             Some(identity) => tls
                 .trust
@@ -243,10 +214,7 @@ pub(crate) fn inventory_user(spec: &MemberSpec) -> Result<Option<EtcdUser>, Cred
     let Some(file) = &spec.password_file else {
         return Ok(None);
     };
-    let unreadable = |source| CredentialsError::PasswordFile {
-        path: PathBuf::from(file),
-        source,
-    };
+    let unreadable = |source| CredentialsError::PasswordFile { path: PathBuf::from(file), source };
     let text = limited::read_text(Path::new(file), limited::SMALL_FILE).map_err(unreadable)?;
     let password = text.lines().next().unwrap_or_default();
     if password.is_empty() {
@@ -264,32 +232,24 @@ fn load_identity(cert: PathBuf, key: &Path) -> Result<Option<Identity>, Credenti
         (false, false) => return Ok(None),
         (true, true) => {}
         (true, false) => {
-            return Err(CredentialsError::Incomplete {
-                present: cert,
-                absent: key.to_owned(),
-            });
+            return Err(CredentialsError::Incomplete { present: cert, absent: key.to_owned() });
         }
         (false, true) => {
-            return Err(CredentialsError::Incomplete {
-                present: key.to_owned(),
-                absent: cert,
-            });
+            return Err(CredentialsError::Incomplete { present: key.to_owned(), absent: cert });
         }
     }
     let (cert_pem, key_pem) = (read(&cert)?, read(key)?);
-    identity(cert, &cert_pem, &key_pem)
-        .map(Some)
-        .map_err(|error| match error {
-            // The certificate was fine.
-            CredentialsError::Invalid {
-                fault:
-                    fault @ (CertificateFault::EncryptedKey
-                    | CertificateFault::NoKey
-                    | CertificateFault::UnusableKey),
-                ..
-            } => invalid(key, fault),
-            error => error,
-        })
+    identity(cert, &cert_pem, &key_pem).map(Some).map_err(|error| match error {
+        // The certificate was fine.
+        CredentialsError::Invalid {
+            fault:
+                fault @ (CertificateFault::EncryptedKey
+                | CertificateFault::NoKey
+                | CertificateFault::UnusableKey),
+            ..
+        } => invalid(key, fault),
+        error => error,
+    })
 }
 
 fn identity(path: PathBuf, cert: &str, key: &str) -> Result<Identity, CredentialsError> {
@@ -302,17 +262,12 @@ fn identity(path: PathBuf, cert: &str, key: &str) -> Result<Identity, Credential
 }
 
 fn invalid(path: &Path, fault: CertificateFault) -> CredentialsError {
-    CredentialsError::Invalid {
-        path: path.to_owned(),
-        fault,
-    }
+    CredentialsError::Invalid { path: path.to_owned(), fault }
 }
 
 fn read(path: &Path) -> Result<String, CredentialsError> {
-    std::fs::read_to_string(path).map_err(|source| CredentialsError::File {
-        path: path.to_owned(),
-        source,
-    })
+    std::fs::read_to_string(path)
+        .map_err(|source| CredentialsError::File { path: path.to_owned(), source })
 }
 
 #[cfg(test)]
@@ -328,10 +283,7 @@ mod tests {
             password_file: Some(file.path().display().to_string()),
             ..MemberSpec::default()
         };
-        for bytes in [
-            &b"\xef\xbb\xbfp\xc3\xa9\r\n"[..],
-            b"\xff\xfep\0\xe9\0\r\0\n\0",
-        ] {
+        for bytes in [&b"\xef\xbb\xbfp\xc3\xa9\r\n"[..], b"\xff\xfep\0\xe9\0\r\0\n\0"] {
             std::fs::write(&file, bytes).unwrap();
             let user = inventory_user(&spec).unwrap().unwrap();
             assert_eq!(user.password.expose_secret(), "pé");

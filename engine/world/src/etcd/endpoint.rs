@@ -19,9 +19,7 @@ impl ClientEndpoint {
     pub(crate) fn new(spec: &MemberSpec, route: Route) -> Self {
         let url = spec.client_url();
         Self {
-            authority: url
-                .split_once("://")
-                .map_or_else(String::new, |(_, rest)| rest.to_owned()),
+            authority: url.split_once("://").map_or_else(String::new, |(_, rest)| rest.to_owned()),
             route,
         }
     }
@@ -31,10 +29,7 @@ impl ClientEndpoint {
     /// other routes something is listening, but it rejects what we sent.
     pub(crate) fn explain_early_close(&self, cause: SilentCause, why: &str) -> ConnectError {
         if self.route == Route::Forwarded {
-            ConnectError::new(
-                SilentCause::NoRoute,
-                format!("ssh doesn't forward to {self}"),
-            )
+            ConnectError::new(SilentCause::NoRoute, format!("ssh doesn't forward to {self}"))
         } else if self.route == Route::Kubectl {
             // A forward also ends like this if etcd exits, and a pod's settings show its scheme.
             let why = format!("the connection to {self} through `kubectl port-forward` was closed");

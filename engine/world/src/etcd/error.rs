@@ -24,10 +24,7 @@ impl ConnectError {
 
     /// `detail` may contain untrusted text: names in a certificate, or a server's message.
     pub(crate) fn new(cause: SilentCause, detail: impl AsRef<str>) -> Self {
-        Self {
-            cause,
-            detail: one_line(detail.as_ref()),
-        }
+        Self { cause, detail: one_line(detail.as_ref()) }
     }
 }
 
@@ -38,10 +35,7 @@ pub(crate) fn one_line(text: &str) -> String {
 
 impl From<ConnectError> for MemberProbe {
     fn from(error: ConnectError) -> Self {
-        MemberProbe::Silent {
-            cause: error.cause,
-            detail: error.detail,
-        }
+        MemberProbe::Silent { cause: error.cause, detail: error.detail }
     }
 }
 
@@ -54,11 +48,8 @@ fn lacks_permission(message: &str) -> bool {
 }
 
 /// How members refuse a client without a valid login.
-const NOT_LOGGED_IN: [&str; 3] = [
-    "user name is empty",
-    "invalid auth token",
-    "revision of auth store is old",
-];
+const NOT_LOGGED_IN: [&str; 3] =
+    ["user name is empty", "invalid auth token", "revision of auth store is old"];
 
 /// Why a call on a member failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -76,10 +67,7 @@ pub enum CallError {
     },
     /// The call wasn't made, because it needs a login that failed.
     #[error("etcd user `{user}` can't log in: {source}")]
-    Login {
-        user: String,
-        source: Box<CallError>,
-    },
+    Login { user: String, source: Box<CallError> },
     /// No answer in time. The call may have taken effect.
     #[error("no answer to {call} within {}", ShortDuration(*limit))]
     Timeout { call: &'static str, limit: Duration },
@@ -172,10 +160,7 @@ mod tests {
     #[test]
     fn displays_short_durations() {
         let text = |ms| ShortDuration(Duration::from_millis(ms)).to_string();
-        assert_eq!(
-            [text(5000), text(1500), text(700)],
-            ["5 s", "1.5 s", "700 ms"]
-        );
+        assert_eq!([text(5000), text(1500), text(700)], ["5 s", "1.5 s", "700 ms"]);
     }
 
     #[test]

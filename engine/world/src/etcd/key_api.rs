@@ -42,10 +42,7 @@ pub(crate) enum RangeError<E> {
 
 impl<'a, F: Forward> MemberKeys<'a, F> {
     pub(crate) fn new(members: &'a Members<F>, specs: &'a BTreeMap<HostName, MemberSpec>) -> Self {
-        Self {
-            members: InventoryMembers { members, specs },
-            connection: Mutex::default(),
-        }
+        Self { members: InventoryMembers { members, specs }, connection: Mutex::default() }
     }
 
     async fn call<T, A>(
@@ -60,16 +57,11 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
         let mut kept = self.connection.lock().await;
         let connection = match kept.take().filter(|(last, _)| last == host) {
             Some((_, connection)) => connection,
-            None => Box::pin(self.members.connect(host))
-                .await
-                .map_err(FailedCall::Refused)?,
+            None => Box::pin(self.members.connect(host)).await.map_err(FailedCall::Refused)?,
         };
         // The default limit of 4 MiB is less than three of the largest values.
         let call = |client: Client| call(client.kv_client().max_decoding_message_size(usize::MAX));
-        let answer = connection
-            .call(name, CALL_LIMIT, call)
-            .await
-            .map_err(failed_call)?;
+        let answer = connection.call(name, CALL_LIMIT, call).await.map_err(failed_call)?;
         *kept = Some((host.clone(), connection));
         Ok(answer)
     }
@@ -90,9 +82,7 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
             KeyRange::of_prefix(&prefix.0).end.0
         };
         loop {
-            let options = GetOptions::new()
-                .with_range(end.clone())
-                .with_limit(PAGE_SIZE);
+            let options = GetOptions::new().with_range(end.clone()).with_limit(PAGE_SIZE);
             let options = options.with_revision(revision.unwrap_or(0));
             let get = |mut client: KvClient| {
                 let (first, options) = (first.clone(), options.clone());
@@ -100,10 +90,8 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
             };
             let page = match self.call(host, "get", get).await {
                 Err(error) if wanted.is_some() && lacks_revision(&error) => {
-                    let (oldest, last) = self
-                        .revisions(host, prefix)
-                        .await
-                        .map_err(RangeError::Call)?;
+                    let (oldest, last) =
+                        self.revisions(host, prefix).await.map_err(RangeError::Call)?;
                     return Err(RangeError::Revision { oldest, last });
                 }
                 page => page.map_err(RangeError::Call)?,
@@ -180,10 +168,7 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
                 client.get(key.0.clone(), Some(options)).await
             })
         };
-        let last = read_at(0)
-            .await?
-            .header()
-            .map_or(1, |header| header.revision());
+        let last = read_at(0).await?.header().map_or(1, |header| header.revision());
         let (mut low, mut high) = (1, last);
         while low < high {
             let middle = low.midpoint(high);
@@ -219,24 +204,15 @@ impl<F: Forward> KeyApi for MemberKeys<'_, F> {
         keys: &[&KeyName],
     ) -> Result<(u64, Vec<Option<StoredKey>>), FailedCall> {
         let read = |mut client: KvClient| async move {
-            let gets: Vec<_> = keys
-                .iter()
-                .map(|key| TxnOp::get(key.0.clone(), None))
-                .collect();
+            let gets: Vec<_> = keys.iter().map(|key| TxnOp::get(key.0.clone(), None)).collect();
             client.txn(Txn::new().and_then(gets)).await
         };
         let answer = self.call(host, "txn", read).await?;
-        let found = answer
-            .op_responses()
-            .into_iter()
-            .map(|answer| match answer {
-                TxnOpResponse::Get(found) => found.kvs().first().map(stored),
-                _ => None,
-            });
-        Ok((
-            answer.header().map_or(0, |header| header.cluster_id()),
-            found.collect(),
-        ))
+        let found = answer.op_responses().into_iter().map(|answer| match answer {
+            TxnOpResponse::Get(found) => found.kvs().first().map(stored),
+            _ => None,
+        });
+        Ok((answer.header().map_or(0, |header| header.cluster_id()), found.collect()))
     }
 
     async fn read_at(
@@ -246,12 +222,7 @@ impl<F: Forward> KeyApi for MemberKeys<'_, F> {
         revision: i64,
     ) -> Result<Option<StoredKey>, FailedCall> {
         let get = |mut client: KvClient| async move {
-            client
-                .get(
-                    key.0.clone(),
-                    Some(GetOptions::new().with_revision(revision)),
-                )
-                .await
+            client.get(key.0.clone(), Some(GetOptions::new().with_revision(revision))).await
         };
         Ok(self.call(host, "get", get).await?.kvs().first().map(stored))
     }
@@ -263,17 +234,8 @@ impl<F: Forward> KeyApi for MemberKeys<'_, F> {
     ) -> Result<Option<Vec<i64>>, FailedCall> {
         let write = |mut client: KvClient| async move {
             let (mut guards, mut changes) = (Vec::new(), Vec::new());
-            for GuardedWrite {
-                key,
-                expected,
-                value,
-            } in writes
-            {
-                guards.push(Compare::mod_revision(
-                    key.0.clone(),
-                    CompareOp::Equal,
-                    *expected,
-                ));
+            for GuardedWrite { key, expected, value } in writes {
+                guards.push(Compare::mod_revision(key.0.clone(), CompareOp::Equal, *expected));
                 changes.push(match value {
                     Some(value) => TxnOp::put(key.0.clone(), value.clone(), None),
                     None => TxnOp::delete(key.0.clone(), None),
@@ -282,9 +244,7 @@ impl<F: Forward> KeyApi for MemberKeys<'_, F> {
             client.txn(Txn::new().when(guards).and_then(changes)).await
         };
         let answer = self.call(host, "txn", write).await?;
-        let revisions = answer
-            .header()
-            .map(|header| vec![header.revision(); writes.len()]);
+        let revisions = answer.header().map(|header| vec![header.revision(); writes.len()]);
         Ok(answer.succeeded().then(|| revisions.unwrap_or_default()))
     }
 }

@@ -30,10 +30,7 @@ pub struct Login {
 
 impl Login {
     pub(crate) fn new(user: EtcdUser) -> Self {
-        Self {
-            user,
-            tokens: Mutex::default(),
-        }
+        Self { user, tokens: Mutex::default() }
     }
 
     /// The user's name.

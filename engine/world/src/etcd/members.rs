@@ -101,17 +101,11 @@ impl<F: Forward> Members<F> {
             }
             own => {
                 let from_hosts = self.from_hosts.lock().unwrap_or_else(|e| e.into_inner());
-                from_hosts
-                    .get(&credentials_key(spec))
-                    .cloned()
-                    .map_or(own, Ok)?
+                from_hosts.get(&credentials_key(spec)).cloned().map_or(own, Ok)?
             }
         };
         let login = self.login(spec)?;
-        Ok(Arc::new(Credentials {
-            login,
-            ..credentials
-        }))
+        Ok(Arc::new(Credentials { login, ..credentials }))
     }
 
     /// For an address that only a member list has. Another machine may have it by now, so only a
@@ -154,10 +148,7 @@ impl<F: Forward> Members<F> {
     /// Forgets all logins. Members of a restored cluster don't refuse the tokens of the old one:
     /// they wait for the log entry that would confirm them.
     pub fn log_out(&self) {
-        self.logins
-            .lock()
-            .unwrap_or_else(|e| e.into_inner())
-            .clear();
+        self.logins.lock().unwrap_or_else(|e| e.into_inner()).clear();
     }
 
     /// Reads one member's state; see [`member_probe`].
@@ -175,16 +166,10 @@ impl<F: Forward> Members<F> {
         let may_be_scheme = |probe: &MemberProbe| {
             matches!(
                 probe,
-                MemberProbe::Silent {
-                    cause: Scheme | NoCertificate | Tls | NoRoute | Error,
-                    ..
-                }
+                MemberProbe::Silent { cause: Scheme | NoCertificate | Tls | NoRoute | Error, .. }
             )
         };
-        let secure = MemberSpec {
-            switches_to_tls: false,
-            ..spec.clone()
-        };
+        let secure = MemberSpec { switches_to_tls: false, ..spec.clone() };
         let over_https = self.probe_as_described(&secure, query).await;
         if may_be_scheme(&over_https) {
             let over_http = self.probe_as_described(&spec.before_tls(), query).await;
@@ -222,10 +207,7 @@ impl<F: Forward> Members<F> {
         if !needs_token_of_voter(&probe) {
             return probe;
         }
-        let brief = MemberQuery {
-            hash_at: None,
-            ..query
-        };
+        let brief = MemberQuery { hash_at: None, ..query };
         let mut others = FuturesUnordered::new();
         for other in specs.values() {
             if other.cluster == spec.cluster && other.host != spec.host {
@@ -248,11 +230,7 @@ impl<F: Forward> Members<F> {
     /// See [`empty_write`]. A member that asks for a login has accepted the connection and the request.
     pub async fn empty_write(&self, spec: &MemberSpec) -> Result<(), WriteError> {
         let is_plain = spec.switches_to_tls && self.without_tls().contains(&spec.host);
-        let spec = &if is_plain {
-            spec.before_tls()
-        } else {
-            spec.clone()
-        };
+        let spec = &if is_plain { spec.before_tls() } else { spec.clone() };
         let credentials = self.credentials(spec);
         let credentials = credentials.map_err(|error| WriteError::Unanswered(error.to_string()))?;
         match Box::pin(empty_write(&self.routes, spec, &credentials)).await {
@@ -270,9 +248,7 @@ impl<F: Forward> Members<F> {
             return ClientTrial::default();
         };
         let mut trial = ClientTrial {
-            keys: Box::pin(count_keys(&self.routes, spec, &credentials))
-                .await
-                .ok(),
+            keys: Box::pin(count_keys(&self.routes, spec, &credentials)).await.ok(),
             takes_writes: None,
         };
         if may_write {
@@ -305,8 +281,7 @@ impl<F: Forward> Members<F> {
         destination: Destination<'_>,
         progress: TransferProgress<'_>,
     ) -> Result<SavedSnapshot, SaveError> {
-        self.save_with(spec, destination, Shortcuts::default(), progress)
-            .await
+        self.save_with(spec, destination, Shortcuts::default(), progress).await
     }
 
     /// The same, with shortcuts. It adds the member's last HashKV to them.
@@ -338,15 +313,8 @@ impl<F: Forward> Members<F> {
         shortcuts: Shortcuts,
         progress: TransferProgress<'_>,
     ) -> Result<TemporaryFile, SaveError> {
-        temporary_snapshot(
-            &self.routes,
-            spec,
-            &self.credentials(spec)?,
-            idle,
-            shortcuts,
-            progress,
-        )
-        .await
+        temporary_snapshot(&self.routes, spec, &self.credentials(spec)?, idle, shortcuts, progress)
+            .await
     }
 
     /// Changes the cluster. Returns false if nothing had to be changed.
@@ -363,10 +331,7 @@ impl<F: Forward> Members<F> {
         &'a self,
         specs: &'a BTreeMap<HostName, MemberSpec>,
     ) -> impl ClusterApi {
-        InventoryMembers {
-            members: self,
-            specs,
-        }
+        InventoryMembers { members: self, specs }
     }
 
     pub(crate) async fn change_through(
@@ -394,10 +359,7 @@ fn needs_token_of_voter(probe: &MemberProbe) -> bool {
 fn without_token(mut others: Vec<MemberProbe>) -> MemberProbe {
     others.retain(|other| !needs_token_of_voter(other));
     let has_cause = |probe: &MemberProbe, wanted| matches!(probe, MemberProbe::Silent { cause, .. } if *cause == wanted);
-    if let Some(denial) = others
-        .iter()
-        .find(|other| has_cause(other, SilentCause::Denied))
-    {
+    if let Some(denial) = others.iter().find(|other| has_cause(other, SilentCause::Denied)) {
         return denial.clone();
     }
     // A learner never notices by itself that its leader is gone.
@@ -416,9 +378,7 @@ fn without_token(mut others: Vec<MemberProbe>) -> MemberProbe {
 
 /// Names the key of a write probe, so that concurrent probes don't share one.
 fn unique_id() -> String {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     format!("{}-{}", since.as_nanos(), std::process::id())
 }
 

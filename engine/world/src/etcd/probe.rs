@@ -39,9 +39,8 @@ pub async fn member_probe<F: Forward>(
         ms => Duration::from_millis(ms),
     };
     let read = |connection: MemberConnection| async move {
-        let lacking = connection
-            .certificate()
-            .map(|served| missing_names(&served.sans, &spec.cert_names));
+        let lacking =
+            connection.certificate().map(|served| missing_names(&served.sans, &spec.cert_names));
         Ok(MemberStatus {
             missing_names: lacking.unwrap_or_default(),
             ..read_member(connection, query).await?
@@ -53,10 +52,8 @@ pub async fn member_probe<F: Forward>(
             MemberProbe::Serving(Box::new(status))
         }
         Err(CallError::Timeout { .. }) => {
-            let (endpoint, limit) = (
-                ClientEndpoint::new(spec, Route::Direct),
-                ShortDuration(limit),
-            );
+            let (endpoint, limit) =
+                (ClientEndpoint::new(spec, Route::Direct), ShortDuration(limit));
             let detail =
                 format!("{endpoint} accepted the request but didn't respond within {limit}");
             ConnectError::new(SilentCause::Timeout, detail).into()
@@ -86,9 +83,7 @@ async fn read_member(
     };
     let (mut status, early) = tokio::try_join!(ask_status(&connection), early)?;
     let size = status.db_size.unsigned_abs();
-    let wanted = query
-        .hash_at
-        .filter(|_| query.hash_up_to.is_none_or(|limit| size <= limit));
+    let wanted = query.hash_at.filter(|_| query.hash_up_to.is_none_or(|limit| size <= limit));
     // The hashes show who is corrupt. etcd's alarm may blame a sound member, or none.
     let wanted = wanted.or(status.has_alarm("CORRUPT").then_some(0));
     let details = match early.filter(|_| wanted.is_none()) {
@@ -109,9 +104,7 @@ fn time_left(connection: &MemberConnection) -> Duration {
 async fn ask_status(connection: &MemberConnection) -> Result<MemberStatus, CallError> {
     let started = Instant::now();
     let answer = connection
-        .call("status", time_left(connection), |mut client| async move {
-            client.status().await
-        })
+        .call("status", time_left(connection), |mut client| async move { client.status().await })
         .await;
     let answer = match answer {
         Err(error)
@@ -142,9 +135,8 @@ struct Details {
 /// Asks for the member list, and for the hash of a database of `size` bytes at a revision.
 async fn ask_details(connection: &MemberConnection, hash_at: Option<i64>, size: u64) -> Details {
     let limit = time_left(connection);
-    let members = connection.call("member list", limit, |mut client| async move {
-        client.member_list().await
-    });
+    let members = connection
+        .call("member list", limit, |mut client| async move { client.member_list().await });
     // Without the role `root`, etcd refuses this before it looks at the revision.
     let revision = hash_at.unwrap_or(NO_REVISION);
     let hashing = Duration::from_secs(hash_at.map_or(0, |_| size / HASHED_PER_SECOND));
@@ -192,9 +184,7 @@ fn read_status(answer: &StatusResponse) -> MemberStatus {
             .downgrade_info()
             .filter(|info| info.enabled())
             .map(|info| one_line(info.target_version())),
-        quota: u64::try_from(answer.db_size_quota())
-            .ok()
-            .filter(|quota| *quota > 0),
+        quota: u64::try_from(answer.db_size_quota()).ok().filter(|quota| *quota > 0),
         ..MemberStatus::default()
     }
 }

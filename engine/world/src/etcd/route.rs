@@ -170,11 +170,7 @@ pub struct Routes<F> {
 
 impl<F: Forward> Routes<F> {
     pub fn new(forward: F) -> Self {
-        Self {
-            forward,
-            known: KnownRoutes::default(),
-            kept: KeptConnections::default(),
-        }
+        Self { forward, known: KnownRoutes::default(), kept: KeptConnections::default() }
     }
 
     /// Uses the same SSH connections, and shares nothing that it learns about routes.
@@ -232,10 +228,7 @@ impl<F: Forward> Routes<F> {
         let address = &spec.address_from_host();
         let port = spec.client_port;
         match route {
-            Route::Direct => self
-                .open_direct(spec, Instant::now() + DIRECT_LIMIT)
-                .await
-                .ok(),
+            Route::Direct => self.open_direct(spec, Instant::now() + DIRECT_LIMIT).await.ok(),
             Route::Forwarded => {
                 let socket = self.forward.forward(host, address, port).await.ok()?;
                 Some(Box::new(UnixStream::connect(socket).await.ok()?))
@@ -303,16 +296,8 @@ impl<F: Forward> Routes<F> {
         limit: Duration,
     ) -> Result<MemberConnection, ConnectError> {
         let place = Box::pin(self.locate(spec)).await?;
-        let attempt = || Attempt {
-            spec,
-            credentials,
-            deadline: Instant::now() + limit,
-        };
-        while let Some(to_pod) = self
-            .forward
-            .to_pod(&spec.host, spec.client_port, sharing)
-            .await
-        {
+        let attempt = || Attempt { spec, credentials, deadline: Instant::now() + limit };
+        while let Some(to_pod) = self.forward.to_pod(&spec.host, spec.client_port, sharing).await {
             let (stream, forward) = to_pod?;
             let error = match attempt().establish(stream, Route::Kubectl).await {
                 Err(error) => Box::pin(forward.explain(error)).await,
@@ -343,10 +328,7 @@ impl<F: Forward> Routes<F> {
             }
             return connected;
         }
-        let short = Attempt {
-            deadline: Instant::now() + DIRECT_LIMIT.min(limit / 3),
-            ..attempt
-        };
+        let short = Attempt { deadline: Instant::now() + DIRECT_LIMIT.min(limit / 3), ..attempt };
         let direct_error = match Box::pin(self.direct_or_refusal(&short)).await {
             DirectEnd::Open(stream) => return attempt.establish(stream, Route::Direct).await,
             DirectEnd::RefusedOnHost(error) => return Err(error),
@@ -417,10 +399,7 @@ impl<F: Forward> Routes<F> {
         let (host, began) = (&attempt.spec.host, Instant::now());
         let logged_in = self.forward.log_in(host).await;
         logged_in.map_err(|e| ConnectError::new(SilentCause::HostUnreachable, e.to_string()))?;
-        let attempt = &Attempt {
-            deadline: attempt.deadline + began.elapsed(),
-            ..*attempt
-        };
+        let attempt = &Attempt { deadline: attempt.deadline + began.elapsed(), ..*attempt };
         if self.experience(host, |e| e.pipes) < PIPES_BEFORE_GIVING_UP {
             match self.forwarded(attempt).await {
                 Err(error) if error.cause == SilentCause::NoRoute => {}
@@ -511,14 +490,7 @@ impl Attempt<'_> {
         let (spec, credentials) = (self.spec, self.credentials);
         // Boxed, because it's a large future, and each route would hold a copy.
         let establish = MemberConnection::establish;
-        Box::pin(establish(
-            stream,
-            spec,
-            endpoint,
-            credentials,
-            self.deadline,
-        ))
-        .await
+        Box::pin(establish(stream, spec, endpoint, credentials, self.deadline)).await
     }
 }
 

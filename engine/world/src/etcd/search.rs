@@ -23,24 +23,15 @@ impl<F: Forward> Members<F> {
             answers.await.into_iter().collect::<Result<Vec<_>, _>>()
         };
         let credentials = self.credentials(spec).ok()?;
-        let answers = self
-            .routes()
-            .reusing(spec, &credentials, CALL_LIMIT, ask)
-            .await
-            .ok()?;
-        Some(Found {
-            writes: writes.iter().cloned().zip(answers).collect(),
-            ..Found::default()
-        })
+        let answers = self.routes().reusing(spec, &credentials, CALL_LIMIT, ask).await.ok()?;
+        Some(Found { writes: writes.iter().cloned().zip(answers).collect(), ..Found::default() })
     }
 }
 
 async fn presence(connection: &MemberConnection, write: &Write) -> Result<Presence, CallError> {
     let read = |revision| {
         connection.call("get", CALL_LIMIT, move |client: Client| async move {
-            let options = GetOptions::new()
-                .with_serializable()
-                .with_revision(revision);
+            let options = GetOptions::new().with_serializable().with_revision(revision);
             let mut keys = client.kv_client().max_decoding_message_size(usize::MAX);
             let answer = keys.get(write.key.0.clone(), Some(options)).await?;
             let found = answer.kvs().first();

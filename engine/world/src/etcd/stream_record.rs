@@ -50,9 +50,7 @@ impl StreamRecorder {
     }
 
     fn record_error(&self, error: &io::Error) {
-        let tls_error = error
-            .get_ref()
-            .and_then(|e| e.downcast_ref::<rustls::Error>());
+        let tls_error = error.get_ref().and_then(|e| e.downcast_ref::<rustls::Error>());
         self.update(|record| {
             if let Some(rustls::Error::AlertReceived(alert)) = tls_error {
                 record.alert.get_or_insert(*alert);
@@ -70,13 +68,7 @@ pub(crate) struct RecordingStream<S> {
 impl<S> RecordingStream<S> {
     pub(crate) fn new(stream: S) -> (Self, StreamRecorder) {
         let recorder = StreamRecorder::default();
-        (
-            Self {
-                stream,
-                recorder: recorder.clone(),
-            },
-            recorder,
-        )
+        (Self { stream, recorder: recorder.clone() }, recorder)
     }
 }
 

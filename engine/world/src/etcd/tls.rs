@@ -46,10 +46,7 @@ pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     let name = tls.server_name.as_deref().unwrap_or(address).to_owned();
     let name = ServerName::try_from(name).map_err(|e| HandshakeError::Setup(e.to_string()))?;
     let config = config(tls, certificate)?;
-    TlsConnector::from(Arc::new(config))
-        .connect(name, stream)
-        .await
-        .map_err(HandshakeError::Broken)
+    TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(HandshakeError::Broken)
 }
 
 #[derive(Debug)]
@@ -65,10 +62,8 @@ fn config(
     certificate: &ServerCertificate,
 ) -> Result<ClientConfig, HandshakeError> {
     let setup = |e: &dyn std::fmt::Display| HandshakeError::Setup(e.to_string());
-    let verifier = RecordingVerifier {
-        trust: tls.trust.clone(),
-        certificate: Arc::clone(certificate),
-    };
+    let verifier =
+        RecordingVerifier { trust: tls.trust.clone(), certificate: Arc::clone(certificate) };
     #[expect(deprecated, reason = "ring is the only provider: see deny.toml")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
@@ -126,9 +121,7 @@ impl ServerCertVerifier for RecordingVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        self.certificate
-            .leaf
-            .get_or_init(|| end_entity.clone().into_owned());
+        self.certificate.leaf.get_or_init(|| end_entity.clone().into_owned());
         let chain = [std::slice::from_ref(end_entity), intermediates].concat();
         let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         match self.trust.verify_server(&chain, &server_name.to_str(), now) {
@@ -166,13 +159,7 @@ fn check_signature(
     message: &[u8],
     signed: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, rustls::Error> {
-    if signed_handshake(
-        certificate,
-        is_tls13,
-        signed.scheme,
-        message,
-        signed.signature(),
-    ) {
+    if signed_handshake(certificate, is_tls13, signed.scheme, message, signed.signature()) {
         return Ok(HandshakeSignatureValid::assertion());
     }
     let why = "the server didn't prove that it has the key".to_owned();
@@ -197,9 +184,7 @@ pub(crate) fn explain_handshake_error(
         }
         HandshakeError::Broken(error) => error,
     };
-    let tls_error = error
-        .get_ref()
-        .and_then(|e| e.downcast_ref::<rustls::Error>());
+    let tls_error = error.get_ref().and_then(|e| e.downcast_ref::<rustls::Error>());
     match tls_error {
         Some(rustls::Error::AlertReceived(alert)) => {
             explain_rejection(Some(*alert), tls, endpoint, now)
@@ -228,10 +213,8 @@ fn explain_io_error(error: &io::Error, endpoint: &ClientEndpoint) -> ConnectErro
     match error.kind() {
         io::ErrorKind::UnexpectedEof
         | io::ErrorKind::ConnectionReset
-        | io::ErrorKind::BrokenPipe => endpoint.explain_early_close(
-            SilentCause::Scheme,
-            "instead of using TLS: does it need http?",
-        ),
+        | io::ErrorKind::BrokenPipe => endpoint
+            .explain_early_close(SilentCause::Scheme, "instead of using TLS: does it need http?"),
         _ => ConnectError::new(
             SilentCause::Error,
             format!("the connection to {endpoint} broke: {error}"),

@@ -63,10 +63,7 @@ impl<F: Forward> Members<F> {
     ) -> Result<Metrics, String> {
         let response = self.get_metrics(spec, connection).await.ok_or(NOT_SERVED)?;
         if !response.status().is_success() {
-            return Err(format!(
-                "{NOT_SERVED} (HTTP {})",
-                response.status().as_u16()
-            ));
+            return Err(format!("{NOT_SERVED} (HTTP {})", response.status().as_u16()));
         }
         let encoding = response.headers().get(CONTENT_ENCODING);
         let is_gzip = encoding.is_some_and(|encoding| encoding == "gzip");
@@ -97,39 +94,26 @@ impl<F: Forward> Members<F> {
         // Uncompressed, they take several round trips on a new connection.
         let request = Request::get("/metrics").header(ACCEPT_ENCODING, "gzip");
         if connection.credentials().tls.is_some() {
-            return connection
-                .http
-                .clone()
-                .oneshot(request.body(Body::empty()).ok()?)
-                .await
-                .ok();
+            return connection.http.clone().oneshot(request.body(Body::empty()).ok()?).await.ok();
         }
         // Without TLS, etcd takes every HTTP/2 connection for gRPC.
         let stream = self.routes().stream(spec, connection.route()).await?;
-        let (mut sender, transfer) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-            .await
-            .ok()?;
+        let (mut sender, transfer) =
+            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.ok()?;
         // It ends with the response.
         tokio::spawn(transfer);
         let url = spec.client_url();
-        let request = request
-            .header("host", url.split_once("://")?.1)
-            .body(Body::empty())
-            .ok()?;
+        let request = request.header("host", url.split_once("://")?.1).body(Body::empty()).ok()?;
         Some(sender.send_request(request).await.ok()?.map(Body::new))
     }
 }
 
 async fn read(connection: &MemberConnection, limit_ms: u64) -> RaftRead {
     let count = |mut client: Client| async move {
-        client
-            .get("health", Some(GetOptions::new().with_count_only()))
-            .await
+        client.get("health", Some(GetOptions::new().with_count_only())).await
     };
     let started = Instant::now();
-    let answer = connection
-        .call("get", Duration::from_millis(limit_ms), count)
-        .await;
+    let answer = connection.call("get", Duration::from_millis(limit_ms), count).await;
     let ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
     match answer {
         Ok(_) => RaftRead::Answered { ms },
@@ -142,11 +126,9 @@ async fn read(connection: &MemberConnection, limit_ms: u64) -> RaftRead {
         {
             RaftRead::TimedOut { ms }
         }
-        Err(error) if error.is_denied() => RaftRead::NotChecked {
-            why: "this user may not read the key `health`".to_owned(),
-        },
-        Err(error) => RaftRead::NotChecked {
-            why: error.to_string(),
-        },
+        Err(error) if error.is_denied() => {
+            RaftRead::NotChecked { why: "this user may not read the key `health`".to_owned() }
+        }
+        Err(error) => RaftRead::NotChecked { why: error.to_string() },
     }
 }

@@ -40,18 +40,10 @@ pub enum WriteProbeError {
     NoMembers,
     /// A call to a member failed.
     #[error("{doing} through `{member}` failed: {source}")]
-    Member {
-        doing: &'static str,
-        member: String,
-        source: CallError,
-    },
+    Member { doing: &'static str, member: String, source: CallError },
     /// A member doesn't return the written value.
     #[error("`{member}` can't read the key written at revision {revision}: {found}")]
-    Mismatch {
-        member: String,
-        revision: i64,
-        found: String,
-    },
+    Mismatch { member: String, revision: i64, found: String },
 }
 
 /// Writes a key through the first member, reads it back through every other one with quorum, and
@@ -102,14 +94,9 @@ pub async fn empty_write<F: Forward>(
     let key = &format!("{PROBE_PREFIX}/{}", "-".repeat(EMPTY_WRITE_BYTES));
     let delete = |connection: MemberConnection| async move {
         let delete = |mut client: Client| async move { client.delete(key.clone(), None).await };
-        connection
-            .call("delete", ATTEMPT_LIMIT, delete)
-            .await
-            .map(drop)
+        connection.call("delete", ATTEMPT_LIMIT, delete).await.map(drop)
     };
-    routes
-        .reusing(spec, credentials, ATTEMPT_LIMIT, delete)
-        .await
+    routes.reusing(spec, credentials, ATTEMPT_LIMIT, delete).await
 }
 
 pub async fn count_keys<F: Forward>(
@@ -119,37 +106,20 @@ pub async fn count_keys<F: Forward>(
 ) -> Result<u64, CallError> {
     let count = |connection: MemberConnection| async move {
         let get = |mut client: Client| async move {
-            client
-                .get(
-                    "",
-                    Some(GetOptions::new().with_all_keys().with_count_only()),
-                )
-                .await
+            client.get("", Some(GetOptions::new().with_all_keys().with_count_only())).await
         };
-        Ok(connection
-            .call("count", ATTEMPT_LIMIT, get)
-            .await?
-            .count()
-            .unsigned_abs())
+        Ok(connection.call("count", ATTEMPT_LIMIT, get).await?.count().unsigned_abs())
     };
-    routes
-        .reusing(spec, credentials, ATTEMPT_LIMIT, count)
-        .await
+    routes.reusing(spec, credentials, ATTEMPT_LIMIT, count).await
 }
 
 fn summary(first: &MemberSpec, others: &[(MemberSpec, Arc<Credentials>)], revision: i64) -> String {
-    let names: Vec<_> = others
-        .iter()
-        .map(|(spec, _)| format!("`{}`", spec.name))
-        .collect();
+    let names: Vec<_> = others.iter().map(|(spec, _)| format!("`{}`", spec.name)).collect();
     let read = match &names[..] {
         [] => "no other member to read it back from".to_owned(),
         names => format!("read back from {}", names.join(", ")),
     };
-    format!(
-        "wrote through `{}` at revision {revision}, {read}, deleted",
-        first.name
-    )
+    format!("wrote through `{}` at revision {revision}, {read}, deleted", first.name)
 }
 
 async fn read_back<F: Forward>(
@@ -167,11 +137,7 @@ async fn read_back<F: Forward>(
         Some((_, at)) => format!("the key as of revision {at}"),
         None => "the key is missing".to_owned(),
     };
-    Err(WriteProbeError::Mismatch {
-        member: member.0.name.clone(),
-        revision,
-        found,
-    })
+    Err(WriteProbeError::Mismatch { member: member.0.name.clone(), revision, found })
 }
 
 /// Makes a call through a member, and adds the member's name to its error.
@@ -192,9 +158,7 @@ async fn through<F: Forward, T, C: Future<Output = Result<T, CallError>>>(
 
 /// Time for one attempt.
 fn attempt_limit(deadline: Instant) -> Duration {
-    deadline
-        .saturating_duration_since(Instant::now())
-        .min(ATTEMPT_LIMIT)
+    deadline.saturating_duration_since(Instant::now()).min(ATTEMPT_LIMIT)
 }
 
 struct ProbeKey {
@@ -208,9 +172,7 @@ impl ProbeKey {
         let connection = &connection;
         retry_transient(deadline, || async move {
             let put = |mut client: Client| async move {
-                client
-                    .put(self.name.clone(), self.value.clone(), None)
-                    .await
+                client.put(self.name.clone(), self.value.clone(), None).await
             };
             let answer = connection.call("put", attempt_limit(deadline), put).await?;
             Ok(answer.header().map_or(0, |h| h.revision()))
@@ -244,10 +206,7 @@ impl ProbeKey {
         retry_transient(deadline, || async move {
             let delete =
                 |mut client: Client| async move { client.delete(self.name.clone(), None).await };
-            connection
-                .call("delete", attempt_limit(deadline), delete)
-                .await
-                .map(|_| ())
+            connection.call("delete", attempt_limit(deadline), delete).await.map(|_| ())
         })
         .await
     }

@@ -82,9 +82,7 @@ impl Pod {
     pub async fn backup_jobs(&self) -> Vec<BackupJobStatus> {
         let all = self.get(Kind::CronJob, &Value::Null).await;
         let all = all.unwrap_or_default();
-        let jobs: Vec<_> = items(&all["items"])
-            .filter_map(BackupJobStatus::read)
-            .collect();
+        let jobs: Vec<_> = items(&all["items"]).filter_map(BackupJobStatus::read).collect();
         let mut own = Vec::new();
         for job in jobs {
             if self.name_use(&job.name).await == NameUse::ThisCluster {
@@ -100,13 +98,8 @@ impl Pod {
         wanted: &str,
         make_spec: impl Fn(&str) -> Value,
     ) -> Result<BackupJob, HostError> {
-        let member = self
-            .read(MAX_AGE)
-            .await
-            .map_err(|error| self.error(error))?;
-        let member = Container::of(self, &member)
-            .map_err(|error| self.error(error))?
-            .template();
+        let member = self.read(MAX_AGE).await.map_err(|error| self.error(error))?;
+        let member = Container::of(self, &member).map_err(|error| self.error(error))?.template();
         let (name, warning) = self.job_name(wanted).await;
         let mut pod =
             json!({"metadata": self.maintenance_metadata(member).await, "spec": make_spec(&name)});
@@ -132,10 +125,7 @@ impl Pod {
             name,
             pod,
             variables: variables.ok(),
-            warnings: [warning, denial, missing, unread]
-                .into_iter()
-                .flatten()
-                .collect(),
+            warnings: [warning, denial, missing, unread].into_iter().flatten().collect(),
         })
     }
 
@@ -178,19 +168,13 @@ impl Pod {
                 "the PVC `{name}` doesn't exist in the members' namespace; create it, or the CronJob can't start"
             )
         } else {
-            format!(
-                "couldn't check that the PVC `{name}` exists: {}",
-                error.detail
-            )
+            format!("couldn't check that the PVC `{name}` exists: {}", error.detail)
         })
     }
 
     /// A job keeps its name. A new one gets its StatefulSet's name appended if it has a rival.
     async fn job_name(&self, wanted: &str) -> (String, Option<String>) {
-        let set = self
-            .name
-            .rsplit_once('-')
-            .map_or(self.name.as_str(), |(set, _)| set);
+        let set = self.name.rsplit_once('-').map_or(self.name.as_str(), |(set, _)| set);
         let own = with_suffix(wanted, set);
         if self.name_use(&own).await == NameUse::ThisCluster {
             return (own, None);
@@ -229,10 +213,7 @@ impl Pod {
 
     /// Its job may be printed already, but not applied yet.
     async fn has_other_etcd(&self, own: &str) -> bool {
-        let all = self
-            .get(Kind::StatefulSet, &Value::Null)
-            .await
-            .unwrap_or_default();
+        let all = self.get(Kind::StatefulSet, &Value::Null).await.unwrap_or_default();
         let others = items(&all["items"]).filter(|set| set["metadata"]["name"] != own);
         let mut containers =
             others.flat_map(|set| items(&set["spec"]["template"]["spec"]["containers"]));
@@ -277,10 +258,7 @@ fn copy_settings(member: Template<'_>, spec: &mut Value) {
     }
     // The job never needs root, even if the member runs as root.
     if member.security("runAsUser").as_u64() > Some(0) {
-        for field in USER_FIELDS
-            .into_iter()
-            .filter(|field| !member.security(field).is_null())
-        {
+        for field in USER_FIELDS.into_iter().filter(|field| !member.security(field).is_null()) {
             spec["securityContext"][field] = member.security(field).clone();
         }
     }

@@ -49,14 +49,11 @@ fn choose<'a>(object: &'a Value, name: Option<&str>) -> Result<&'a Value, String
         },
         |_| true,
     ];
-    let mut matches = signs
-        .iter()
-        .map(|sign| Vec::from_iter(all.clone().filter(|container| sign(container))));
+    let mut matches =
+        signs.iter().map(|sign| Vec::from_iter(all.clone().filter(|container| sign(container))));
     match matches.find(|found| !found.is_empty()).as_deref() {
         Some([only]) => Ok(only),
-        _ => Err(format!(
-            "several containers of its pod could be the member: {names}"
-        )),
+        _ => Err(format!("several containers of its pod could be the member: {names}")),
     }
 }
 
@@ -68,10 +65,7 @@ impl<'a> Container<'a> {
     }
 
     pub fn template(&self) -> Template<'a> {
-        Template {
-            pod: self.object,
-            container: self.spec,
-        }
+        Template { pod: self.object, container: self.spec }
     }
 
     pub fn name(&self) -> &'a str {
@@ -93,8 +87,7 @@ impl<'a> Container<'a> {
         if let Some(path) = config_file.clone() {
             let read = self.file(&path).await.and_then(|text| {
                 let file = SettingsFile::new(&path, Format::ConfigFile, &text);
-                file.settings()
-                    .map_err(|error| KubectlError::failed(error.to_string()))
+                file.settings().map_err(|error| KubectlError::failed(error.to_string()))
             });
             is_complete = true;
             settings = read.map_err(|error| unread.push(error)).unwrap_or_default();
@@ -115,32 +108,24 @@ impl<'a> Container<'a> {
                 .any(|init| init["image"] == self.spec["image"]);
         facts.etcd.settings = settings;
         facts.etcd.has_hidden_settings = !is_complete || !unread.is_empty();
-        facts
-            .unread
-            .extend(unread.into_iter().map(|error| ("settings", error.detail)));
+        facts.unread.extend(unread.into_iter().map(|error| ("settings", error.detail)));
     }
 
     /// Notes the objects that have these files, or its variables.
     pub fn add_sources<'p>(&self, paths: impl Iterator<Item = &'p str>, facts: &mut PodFacts) {
-        for (kind, name, _) in paths
-            .filter_map(|path| file_sources(self.object, self.spec, path))
-            .flatten()
+        for (kind, name, _) in
+            paths.filter_map(|path| file_sources(self.object, self.spec, path)).flatten()
         {
-            let names = if kind == Kind::Secret {
-                &mut facts.secrets
-            } else {
-                &mut facts.config_maps
-            };
+            let names =
+                if kind == Kind::Secret { &mut facts.secrets } else { &mut facts.config_maps };
             names.insert(name.to_owned());
         }
         let whole = items(&self.spec["envFrom"]).map(|source| &source["configMapRef"]);
         let single =
             items(&self.spec["env"]).map(|variable| &variable["valueFrom"]["configMapKeyRef"]);
-        facts.config_maps.extend(
-            whole
-                .chain(single)
-                .filter_map(|map| Some(map["name"].as_str()?.to_owned())),
-        );
+        facts
+            .config_maps
+            .extend(whole.chain(single).filter_map(|map| Some(map["name"].as_str()?.to_owned())));
     }
 
     /// Variables from Secrets are never read: they could end up in messages.
@@ -148,17 +133,11 @@ impl<'a> Container<'a> {
         let mut command = command_of(self.spec);
         let spec = &self.object["spec"];
         let hostname = spec["hostname"].as_str().unwrap_or(&self.pod.name);
-        command.set(
-            "HOSTNAME",
-            (spec["hostNetwork"] != true).then_some(hostname),
-        );
+        command.set("HOSTNAME", (spec["hostNetwork"] != true).then_some(hostname));
         for source in items(&self.spec["envFrom"]) {
             let map = self.config_map(&source["configMapRef"], unread).await;
             for (name, value) in map["data"].as_object().into_iter().flatten() {
-                command.set(
-                    &format!("{}{name}", text(&source["prefix"])),
-                    value.as_str(),
-                );
+                command.set(&format!("{}{name}", text(&source["prefix"])), value.as_str());
             }
         }
         for variable in items(&self.spec["env"]) {
@@ -182,14 +161,12 @@ impl<'a> Container<'a> {
         let Some(name) = reference["name"].as_str() else {
             return Arc::default();
         };
-        self.get(Kind::ConfigMap, name)
-            .await
-            .unwrap_or_else(|error| {
-                let is_optional =
-                    error.fault == KubectlFault::NotFound && reference["optional"] == true;
-                unread.extend((!is_optional).then_some(error));
-                Arc::default()
-            })
+        self.get(Kind::ConfigMap, name).await.unwrap_or_else(|error| {
+            let is_optional =
+                error.fault == KubectlFault::NotFound && reference["optional"] == true;
+            unread.extend((!is_optional).then_some(error));
+            Arc::default()
+        })
     }
 
     async fn get(&self, kind: Kind, name: &str) -> Result<Arc<Value>, KubectlError> {
@@ -228,13 +205,9 @@ impl<'a> Container<'a> {
 
 /// A field of the downward API, such as `status.podIP` or `metadata.labels['app']`.
 pub(super) fn field<'a>(object: &'a Value, path: &str) -> Option<&'a str> {
-    let (path, key) = path
-        .split_once("['")
-        .map_or((path, None), |(path, key)| (path, key.strip_suffix("']")));
-    path.split('.')
-        .chain(key)
-        .fold(object, |value, name| &value[name])
-        .as_str()
+    let (path, key) =
+        path.split_once("['").map_or((path, None), |(path, key)| (path, key.strip_suffix("']")));
+    path.split('.').chain(key).fold(object, |value, name| &value[name]).as_str()
 }
 
 /// The innermost mount that contains a path, and its volume.
@@ -248,10 +221,7 @@ pub(super) fn mount_of<'a>(
         .filter(|mount| Path::new(path).starts_with(place(mount)))
         .max_by_key(|mount| place(mount).components().count())?;
     let mut volumes = items(&object["spec"]["volumes"]);
-    Some((
-        mount,
-        volumes.find(|volume| volume["name"] == mount["name"])?,
-    ))
+    Some((mount, volumes.find(|volume| volume["name"] == mount["name"])?))
 }
 
 /// The kind, name and key of each object that may provide a file.
@@ -267,14 +237,9 @@ fn file_sources<'a>(
     let rest = Path::new(path).strip_prefix(text(&mount["mountPath"]));
     let in_volume = Path::new(text(&mount["subPath"])).join(rest.ok()?);
     let in_volume = in_volume.to_str()?.trim_end_matches('/');
-    let sources = [volume]
-        .into_iter()
-        .chain(items(&volume["projected"]["sources"]));
+    let sources = [volume].into_iter().chain(items(&volume["projected"]["sources"]));
     let sources = sources.flat_map(|source| {
-        [
-            (Kind::Secret, &source["secret"]),
-            (Kind::ConfigMap, &source["configMap"]),
-        ]
+        [(Kind::Secret, &source["secret"]), (Kind::ConfigMap, &source["configMap"])]
     });
     let found = sources.filter_map(|(kind, source)| {
         let name = source["secretName"].as_str().or(source["name"].as_str())?;
@@ -313,14 +278,8 @@ mod tests {
             sources("/etcd/tls/server/cert.pem"),
             [(Kind::Secret, "server", "tls.crt".to_owned())]
         );
-        assert_eq!(
-            sources("/etcd/tls/ca.crt"),
-            [(Kind::ConfigMap, "trust", "bundle".to_owned())]
-        );
-        assert_eq!(
-            sources("/etcd/etcd.yml"),
-            [(Kind::ConfigMap, "settings", "main".to_owned())]
-        );
+        assert_eq!(sources("/etcd/tls/ca.crt"), [(Kind::ConfigMap, "trust", "bundle".to_owned())]);
+        assert_eq!(sources("/etcd/etcd.yml"), [(Kind::ConfigMap, "settings", "main".to_owned())]);
         assert_eq!(sources("/etcd/tls2/ca.crt"), []);
     }
 }

@@ -77,22 +77,14 @@ pub(super) async fn run(
             command.errors.read_to_end(&mut errors)
         )?;
         let has_succeeded = command.has_succeeded.await.unwrap_or(false);
-        return Ok(if has_succeeded {
-            Ok(output)
-        } else {
-            Err(errors)
-        });
+        return Ok(if has_succeeded { Ok(output) } else { Err(errors) });
     }
 
     let container = format!("--container={TOOLS_CONTAINER}");
     let mut command = Command::from(kubectl.command(host, &["exec", pod, &container, "--"])?);
     command.args(words).stdin(Stdio::null());
     let ended = command.process_group(0).kill_on_drop(true).output().await?;
-    Ok(if ended.status.success() {
-        Ok(ended.stdout)
-    } else {
-        Err(ended.stderr)
-    })
+    Ok(if ended.status.success() { Ok(ended.stdout) } else { Err(ended.stderr) })
 }
 
 /// None unless the pod runs the command.
@@ -148,13 +140,9 @@ mod tests {
             command.args(["-c", script, message]).current_dir(&dir);
             Ok(command)
         };
-        let (child, said) = start(&kubectl, &["echo".into(), "ran".into()])
-            .await
-            .unwrap();
+        let (child, said) = start(&kubectl, &["echo".into(), "ran".into()]).await.unwrap();
         let output = child.wait_with_output().await.unwrap().stdout;
-        [output, said]
-            .map(|text| String::from_utf8(text).unwrap().trim().to_owned())
-            .into()
+        [output, said].map(|text| String::from_utf8(text).unwrap().trim().to_owned()).into()
     }
 
     #[tokio::test]
@@ -162,9 +150,6 @@ mod tests {
         let busy =
             "error: unable to upgrade connection: Too many requests, please try again later.";
         assert_eq!(after(busy).await, ("ran".into(), String::new()));
-        assert_eq!(
-            after("not found").await,
-            (String::new(), "not found".into())
-        );
+        assert_eq!(after("not found").await, (String::new(), "not found".into()));
     }
 }

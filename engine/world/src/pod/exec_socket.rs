@@ -133,12 +133,7 @@ impl RemoteCommand {
             }
             failure.is_none()
         });
-        Ok(Self {
-            input,
-            output,
-            errors,
-            has_succeeded,
-        })
+        Ok(Self { input, output, errors, has_succeeded })
     }
 }
 
@@ -152,10 +147,7 @@ fn failure(status: &[u8]) -> Option<String> {
     }
     let exit = items(&status["details"]["causes"]).find(|cause| cause["reason"] == "ExitCode");
     Some(match exit {
-        Some(exit) => format!(
-            "command terminated with exit code {}",
-            text(&exit["message"])
-        ),
+        Some(exit) => format!("command terminated with exit code {}", text(&exit["message"])),
         None => format!("error: {}", text(&status["message"])),
     })
 }
@@ -252,10 +244,7 @@ mod tests {
         for (last, why) in [
             (message(STATUS, exit), "command terminated with exit code 3"),
             (message(STATUS, r#"{"message":"gone"}"#), "error: gone"),
-            (
-                Message::Close(None),
-                "error: lost the connection to the pod",
-            ),
+            (Message::Close(None), "error: lost the connection to the pod"),
             (message(STDOUT, ""), "error: lost the connection to the pod"),
         ] {
             let ended = after(&[message(STDOUT, "a"), last]).await;
@@ -277,10 +266,7 @@ mod tests {
     async fn a_server_without_the_protocol_is_not_used() {
         for (answer, status) in [
             ("403 Forbidden\r\ncontent-length: 0", 403),
-            (
-                "101 Switching\r\nsec-websocket-protocol: v4.channel.k8s.io",
-                101,
-            ),
+            ("101 Switching\r\nsec-websocket-protocol: v4.channel.k8s.io", 101),
         ] {
             let (client, mut server) = UnixStream::pair().unwrap();
             let answering = async {

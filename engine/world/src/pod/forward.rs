@@ -55,10 +55,7 @@ impl Pod {
         drop(all);
         let mut shared = shared.lock().await;
         if let Some(known) = shared.clone().filter(|known| known.listener.is_running()) {
-            return Ok(PortForward {
-                is_reused: true,
-                ..known
-            });
+            return Ok(PortForward { is_reused: true, ..known });
         }
         Ok(shared.insert(self.start_forward(port).await?).clone())
     }
@@ -68,9 +65,7 @@ impl Pod {
         let found = self.read(Duration::ZERO).await?;
         let phase = text(&found["status"]["phase"]);
         if phase != "Running" {
-            return Err(KubectlError::failed(format!(
-                "its pod isn't running ({phase})"
-            )));
+            return Err(KubectlError::failed(format!("its pod isn't running ({phase})")));
         }
 
         let (pod, ports) = (format!("pod/{}", self.name), format!(":{port}"));
@@ -100,10 +95,7 @@ impl PortForward {
         let tcp = TcpStream::connect(("127.0.0.1", self.local_port)).await;
         let tcp = tcp.map_err(|_| KubectlError::failed("`kubectl port-forward` ended at once"))?;
         tcp.set_nodelay(true)?;
-        let stream = ForwardedStream {
-            tcp: Some(tcp),
-            _forward: self.clone(),
-        };
+        let stream = ForwardedStream { tcp: Some(tcp), _forward: self.clone() };
         Ok((Box::new(stream), self))
     }
 

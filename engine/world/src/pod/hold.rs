@@ -51,8 +51,7 @@ impl Pod {
                 self.patch(&self.name, &patch).await?;
             }
             self.delete(&pod).await?;
-            self.wait(deadline, "end", |_, facts| facts.is_stopped())
-                .await?;
+            self.wait(deadline, "end", |_, facts| facts.is_stopped()).await?;
             Ok(!was_stopped)
         };
         Box::pin(held).await.map_err(|error| self.error(error))
@@ -89,10 +88,7 @@ impl Pod {
 
     /// How often the container has ended.
     pub async fn exits(&self) -> Result<u64, HostError> {
-        let facts = self
-            .read(Duration::ZERO)
-            .await
-            .and_then(|pod| self.facts(&pod));
+        let facts = self.read(Duration::ZERO).await.and_then(|pod| self.facts(&pod));
         Ok(facts.map_err(|error| self.error(error))?.exits())
     }
 
@@ -133,11 +129,7 @@ impl Pod {
             let state = match self.read(Duration::ZERO).await {
                 Ok(pod) => match self.facts(&pod)? {
                     facts if is_done(&pod, &facts) => return Ok(pod),
-                    PodFacts {
-                        state,
-                        message: Some(why),
-                        ..
-                    } => format!("{state}: {why}"),
+                    PodFacts { state, message: Some(why), .. } => format!("{state}: {why}"),
                     facts => facts.state,
                 },
                 Err(error) if error.fault == KubectlFault::Forbidden => return Err(error),
@@ -154,9 +146,7 @@ impl Pod {
     }
 
     pub(super) async fn patch(&self, name: &str, patch: &Value) -> Result<(), KubectlError> {
-        let written = self
-            .kubectl
-            .write(&self.host, Method::PATCH, (Kind::Pod, name), patch);
+        let written = self.kubectl.write(&self.host, Method::PATCH, (Kind::Pod, name), patch);
         written.await.map(drop)
     }
 
@@ -167,9 +157,7 @@ impl Pod {
         }
         let object = (Kind::Pod, text(&pod["metadata"]["name"]));
         let options = json!({"preconditions": {"uid": pod["metadata"]["uid"]}});
-        let written = self
-            .kubectl
-            .write(&self.host, Method::DELETE, object, &options);
+        let written = self.kubectl.write(&self.host, Method::DELETE, object, &options);
         match written.await {
             // It is gone, or another pod already has its name.
             Err(error)

@@ -76,20 +76,16 @@ impl KubectlError {
             .filter(|line| !line.is_empty() && !line.starts_with("Warning:") && !is_log_line(line));
         let said = lines.collect::<Vec<_>>().join(" ");
         if let Some((_, right)) = said.split_once("is forbidden: ") {
-            return Self::new(
-                KubectlFault::Forbidden,
-                format!("Kubernetes refuses: {right}"),
-            );
+            return Self::new(KubectlFault::Forbidden, format!("Kubernetes refuses: {right}"));
         }
-        let fault = match said
-            .split_once("Error from server (")
-            .and_then(|(_, rest)| rest.split_once(')'))
-        {
-            Some(("Forbidden", _)) => KubectlFault::Forbidden,
-            Some(("NotFound", _)) => KubectlFault::NotFound,
-            Some(("Conflict" | "AlreadyExists", _)) => KubectlFault::Conflict,
-            _ => KubectlFault::Failed,
-        };
+        let fault =
+            match said.split_once("Error from server (").and_then(|(_, rest)| rest.split_once(')'))
+            {
+                Some(("Forbidden", _)) => KubectlFault::Forbidden,
+                Some(("NotFound", _)) => KubectlFault::NotFound,
+                Some(("Conflict" | "AlreadyExists", _)) => KubectlFault::Conflict,
+                _ => KubectlFault::Failed,
+            };
         match said.trim_start_matches("error: ") {
             "" => Self::failed("kubectl ended without a message"),
             said => Self::new(fault, format!("kubectl: {said}")),
@@ -99,8 +95,7 @@ impl KubectlError {
 
 /// kubectl's libraries log each attempt, as in `E1228 10:00:00.000000 12 memcache.go:265] ...`.
 pub(super) fn is_log_line(line: &str) -> bool {
-    line.split_once("] ")
-        .is_some_and(|(head, _)| head.contains(".go:"))
+    line.split_once("] ").is_some_and(|(head, _)| head.contains(".go:"))
 }
 
 impl From<io::Error> for KubectlError {
@@ -194,9 +189,7 @@ impl Kubectl {
             return answer.clone();
         }
         let answer = self.call(host, Method::GET, &path, &Value::Null).await;
-        last.insert((Instant::now(), answer.map(Arc::new)))
-            .1
-            .clone()
+        last.insert((Instant::now(), answer.map(Arc::new))).1.clone()
     }
 
     /// Replaces, patches or deletes an object, or creates one if `name` is empty.
@@ -269,10 +262,7 @@ impl Kubectl {
         loop {
             let proxy = Box::pin(self.proxy(host)).await?;
             let began = Instant::now();
-            let answer = self
-                .in_time(exchange(&proxy, request.clone()))
-                .await
-                .flatten();
+            let answer = self.in_time(exchange(&proxy, request.clone())).await.flatten();
             // The bodies may be Secrets, so the log gets neither.
             tracing::debug!(
                 method = %request.method(),
@@ -286,16 +276,10 @@ impl Kubectl {
             if answer.status().is_success() {
                 return Ok(answer.into_body());
             }
-            match retries
-                .next()
-                .and(pause_before_retry(request.method(), &answer))
-            {
+            match retries.next().and(pause_before_retry(request.method(), &answer)) {
                 Some(pause) => sleep(pause).await,
                 None => {
-                    return Err(KubectlError::from_answer(
-                        answer.status().as_str(),
-                        answer.body(),
-                    ));
+                    return Err(KubectlError::from_answer(answer.status().as_str(), answer.body()));
                 }
             }
         }
@@ -320,11 +304,7 @@ impl Kubectl {
         let option = format!("--unix-socket={}", socket.display());
         // By default, it also rejects `exec`.
         let mut words = vec!["proxy", &option, "--reject-paths=^/api/.*/pods/.*/attach"];
-        words.extend(
-            self.session
-                .has_server_path()
-                .then_some("--append-server-path"),
-        );
+        words.extend(self.session.has_server_path().then_some("--append-server-path"));
         let command = self.command(host, &words)?;
         let started = Listener::start(command, "Starting to serve on ", Some(&socket));
         Ok((self.in_time(started).await??.0, socket))
@@ -345,13 +325,9 @@ impl Kubectl {
         command.args(words);
         tracing::debug!(%host, command = words.first(), "kubectl");
         self.settings.log_connection(host, || {
-            let words = [command.get_program()]
-                .into_iter()
-                .chain(command.get_args());
+            let words = [command.get_program()].into_iter().chain(command.get_args());
             ConnectionEvent::Starting {
-                words: words
-                    .map(|word| word.to_string_lossy().into_owned())
-                    .collect(),
+                words: words.map(|word| word.to_string_lossy().into_owned()).collect(),
                 attempt: 1,
             }
         });
@@ -377,18 +353,13 @@ impl Retries {
 
 /// kubectl prints the reason of a 429 or its message, but never its `Retry-After`.
 pub(super) fn is_busy(message: &str) -> bool {
-    message
-        .replace(' ', "")
-        .to_ascii_lowercase()
-        .contains("toomanyrequests")
+    message.replace(' ', "").to_ascii_lowercase().contains("toomanyrequests")
 }
 
 /// A request that got 429 wasn't carried out. After another error, only a read is safe to repeat.
 fn pause_before_retry(method: &Method, answer: &Response<String>) -> Option<Duration> {
-    let asked_s = answer
-        .headers()
-        .get(RETRY_AFTER)
-        .and_then(|value| value.to_str().ok()?.parse().ok());
+    let asked_s =
+        answer.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
     let seconds = if answer.status() == StatusCode::TOO_MANY_REQUESTS {
         asked_s.unwrap_or(1)
     } else {
@@ -407,11 +378,7 @@ async fn exchange(
     let (mut sender, transfer) = handshake.await.map_err(lost)?;
     // It ends with the response.
     tokio::spawn(transfer);
-    let (head, body) = sender
-        .send_request(request)
-        .await
-        .map_err(lost)?
-        .into_parts();
+    let (head, body) = sender.send_request(request).await.map_err(lost)?.into_parts();
     let body = body.collect().await.map_err(lost)?.to_bytes();
     let body = String::from_utf8_lossy(&body).into_owned();
     Ok(Response::from_parts(head, body))
@@ -424,10 +391,8 @@ mod tests {
     #[test]
     fn repeats_only_what_is_safe() {
         let pause_s = |method, status: u16| {
-            let answer = Response::builder()
-                .status(status)
-                .header(RETRY_AFTER, "2")
-                .body(String::new());
+            let answer =
+                Response::builder().status(status).header(RETRY_AFTER, "2").body(String::new());
             pause_before_retry(&method, &answer.unwrap()).map(|pause| pause.as_secs())
         };
         assert_eq!(pause_s(Method::POST, 429), Some(2));

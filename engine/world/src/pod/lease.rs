@@ -40,10 +40,7 @@ impl Pod {
         lock: &LockFacts,
         journal: &JournalUpdate,
     ) -> Result<Result<(), LockFacts>, HostError> {
-        match self
-            .change(|records| records.take(lock, journal, now_s()))
-            .await?
-        {
+        match self.change(|records| records.take(lock, journal, now_s())).await? {
             Err(Some(holder)) => Ok(Err(holder)),
             answer => self.unless_fenced(answer).map(Ok),
         }
@@ -68,10 +65,7 @@ impl Pod {
     }
 
     pub async fn touch_lock(&self, run: &str, journal: &JournalUpdate) -> Result<(), HostError> {
-        self.unless_fenced(
-            self.change(|records| records.touch(run, journal, now_s()))
-                .await?,
-        )
+        self.unless_fenced(self.change(|records| records.touch(run, journal, now_s())).await?)
     }
 
     /// Whether this process holds the lock.
@@ -81,8 +75,7 @@ impl Pod {
     }
 
     pub async fn keep_receipt(&self, receipt: Option<RestoreReceipt>) -> Result<(), HostError> {
-        self.change(|records| records.restore.clone_from(&receipt))
-            .await
+        self.change(|records| records.restore.clone_from(&receipt)).await
     }
 
     pub async fn release_lock(&self, run: &str, turn: u32) -> Result<(), HostError> {
@@ -141,21 +134,12 @@ impl Pod {
 
     pub async fn kept_history(&self) -> Result<KeptHistory, HostError> {
         let files = vec![self.records(Duration::ZERO).await?.history];
-        Ok(KeptHistory {
-            files,
-            unreadable: 0,
-        })
+        Ok(KeptHistory { files, unreadable: 0 })
     }
 
     /// The journal of a claim's run on this machine.
     fn local_journal(&self, claim: &Claim) -> Option<KeptJournal> {
-        let path = self
-            .kubectl
-            .settings
-            .runs
-            .as_ref()?
-            .path(&claim.process.run)
-            .ok()?;
+        let path = self.kubectl.settings.runs.as_ref()?.path(&claim.process.run).ok()?;
         let mut text = std::fs::read(&path).ok()?;
         // The run may be writing a record right now.
         text.truncate(text.iter().rposition(|byte| *byte == b'\n')? + 1);
@@ -164,10 +148,7 @@ impl Pod {
     }
 
     fn unless_fenced(&self, answer: Result<(), Fenced>) -> Result<(), HostError> {
-        answer.map_err(|lock| HostError::Fenced {
-            host: self.host.clone(),
-            lock,
-        })
+        answer.map_err(|lock| HostError::Fenced { host: self.host.clone(), lock })
     }
 
     fn lease_name(&self) -> String {

@@ -19,12 +19,8 @@ const TAIL_LINES: usize = 20;
 const WITH_LEADER: [&str; 3] = ["elected leader", "became leader", "ready to serve"];
 
 /// How etcd's last words begin.
-const CRASHES: [&str; 4] = [
-    "panic: ",
-    "fatal error: ",
-    r#"{"level":"panic""#,
-    r#"{"level":"fatal""#,
-];
+const CRASHES: [&str; 4] =
+    ["panic: ", "fatal error: ", r#"{"level":"panic""#, r#"{"level":"fatal""#];
 
 /// The annotation in which a held pod keeps the last errors of its log.
 pub(super) const LAST_ERRORS: &str = "runbook/last-errors";
@@ -70,9 +66,7 @@ impl Pod {
         let options = format!("timestamps=true&tailLines=500&previous={is_previous}");
         let path = format!("{pod}/log?container={}&{options}", facts.container);
         let none = Value::Null;
-        self.kubectl
-            .send(&self.host, Method::GET, &path, &none)
-            .await
+        self.kubectl.send(&self.host, Method::GET, &path, &none).await
     }
 
     /// Empty if there is none. The kubelet may have removed that container.
@@ -130,9 +124,8 @@ fn ends_with_crash(log: &str) -> bool {
 fn parse(text: &str, now: Timestamp, pid: u32, filter: &LogFilter) -> LogFacts {
     let mut log = LogFacts::default();
     for line in text.lines().filter(|line| is_public(line)) {
-        let stamped = line
-            .split_once(' ')
-            .and_then(|(at, said)| Some((at.parse::<Timestamp>().ok()?, said)));
+        let stamped =
+            line.split_once(' ').and_then(|(at, said)| Some((at.parse::<Timestamp>().ok()?, said)));
         let Some((at, said)) = stamped.filter(|(_, said)| !said.trim().is_empty()) else {
             continue;
         };
@@ -147,14 +140,9 @@ fn parse(text: &str, now: Timestamp, pid: u32, filter: &LogFilter) -> LogFacts {
             log.notable.push(text.clone());
         }
         let (speaker, age_s) = (Speaker::Etcd, now.as_second() - at.as_second());
-        log.lines.push(LogLine {
-            speaker,
-            age_s,
-            text,
-        });
+        log.lines.push(LogLine { speaker, age_s, text });
     }
-    log.lines
-        .drain(..log.lines.len().saturating_sub(TAIL_LINES));
+    log.lines.drain(..log.lines.len().saturating_sub(TAIL_LINES));
     log.tail = log.lines.iter().map(|line| line.text.clone()).collect();
     log
 }

@@ -40,11 +40,7 @@ pub(super) fn log_in(
     operator: &LoginOperator<'_>,
 ) -> Result<(), KubectlError> {
     let _turn = operator.turn.lock().unwrap_or_else(PoisonError::into_inner);
-    let input = if operator.has_terminal {
-        Stdio::inherit()
-    } else {
-        Stdio::null()
-    };
+    let input = if operator.has_terminal { Stdio::inherit() } else { Stdio::null() };
     let mut child = kubectl
         .args(["get", "--raw=/version"])
         .stdin(input)
@@ -68,11 +64,8 @@ pub(super) fn log_in(
             }
             Err(_) => break,
         }
-        let limit = if is_attended {
-            ATTENDED_LIMIT
-        } else {
-            Duration::from_secs(DEFAULT_LIMIT_S.into())
-        };
+        let limit =
+            if is_attended { ATTENDED_LIMIT } else { Duration::from_secs(DEFAULT_LIMIT_S.into()) };
         if started.elapsed() > limit {
             child.kill()?;
             child.wait()?;
@@ -105,10 +98,7 @@ fn read_errors(child: &mut Child) -> Receiver<String> {
 
 /// kubectl's own messages, and the plugin's. kubectl's error is the last thing that is printed.
 fn split_output(text: &str) -> (String, String) {
-    let lines: Vec<_> = text
-        .split_inclusive('\n')
-        .filter(|line| !is_log_line(line))
-        .collect();
+    let lines: Vec<_> = text.split_inclusive('\n').filter(|line| !is_log_line(line)).collect();
     let is_own = |line: &&str| OWN_ERRORS.iter().any(|start| line.starts_with(start));
     let (plugins, own) = lines.split_at(lines.iter().rposition(is_own).unwrap_or(lines.len()));
     (own.concat(), plugins.concat())
@@ -142,11 +132,6 @@ mod tests {
             "echo expired; echo 'Unable to connect to the server: getting credentials: exit code 1'; exit 1",
         );
         assert_eq!(shown, "expired\n");
-        assert!(
-            result
-                .unwrap_err()
-                .detail
-                .ends_with("getting credentials: exit code 1")
-        );
+        assert!(result.unwrap_err().detail.ends_with("getting credentials: exit code 1"));
     }
 }

@@ -57,11 +57,7 @@ impl Pod {
         max_age: Duration,
     ) -> Result<Option<Arc<Value>>, KubectlError> {
         let name = self.maintenance_name();
-        match self
-            .kubectl
-            .get(&self.host, Kind::Pod, &name, max_age)
-            .await
-        {
+        match self.kubectl.get(&self.host, Kind::Pod, &name, max_age).await {
             Ok(found) if found["metadata"]["labels"][LABEL] == self.name => Ok(Some(found)),
             Ok(_) => Err(failed(format!("the pod `{name}` isn't runbook's"))),
             Err(error) if error.fault == KubectlFault::NotFound => Ok(None),
@@ -123,9 +119,7 @@ impl Pod {
         let no_claim = || failed(format!("{} isn't on a PVC", spec.data_dir));
         let mount = match template.claim(&spec.data_dir) {
             Some((_, mount)) => mount,
-            None => template
-                .ephemeral_mount(&spec.data_dir)
-                .ok_or_else(no_claim)?,
+            None => template.ephemeral_mount(&spec.data_dir).ok_or_else(no_claim)?,
         };
         let is_usable = |pod: &Arc<Value>| {
             is_running(pod) && pod["spec"]["nodeName"] == member["spec"]["nodeName"]
@@ -282,9 +276,7 @@ impl Pod {
         let uid = &pod["metadata"]["uid"];
         let options = json!({"preconditions": {"uid": uid}, "gracePeriodSeconds": 0});
         let object = (Kind::Pod, text(&pod["metadata"]["name"]));
-        let written = self
-            .kubectl
-            .write(&self.host, Method::DELETE, object, &options);
+        let written = self.kubectl.write(&self.host, Method::DELETE, object, &options);
         written.await.map(drop)
     }
 
@@ -381,10 +373,7 @@ mod tests {
     fn waits_only_for_containers_that_are_on_their_way() {
         let with = |state| json!({"status": {"containerStatuses": [{"state": state}]}});
         let creating = with(json!({"waiting": {"reason": "ContainerCreating"}}));
-        assert_eq!(
-            (start_failure(&creating), is_running(&creating)),
-            (None, false)
-        );
+        assert_eq!((start_failure(&creating), is_running(&creating)), (None, false));
         let unpulled = with(json!({"waiting": {"reason": "ErrImagePull", "message": "denied"}}));
         assert_eq!(start_failure(&unpulled).unwrap()["message"], "denied");
         assert!(is_running(&with(json!({"running": {}}))) && !is_running(&json!({})));

@@ -91,10 +91,7 @@ impl<'a> Template<'a> {
         };
         let spec = &mut definition["spec"];
         let append = |list: &mut Value, item| *list = items(list).cloned().chain([item]).collect();
-        append(
-            &mut spec["volumes"],
-            json!({"name": "runbook-data", "emptyDir": {}}),
-        );
+        append(&mut spec["volumes"], json!({"name": "runbook-data", "emptyDir": {}}));
         append(
             &mut spec["containers"][0]["volumeMounts"],
             json!({"name": "runbook-data", "mountPath": path}),
@@ -109,11 +106,7 @@ impl<'a> Template<'a> {
     /// A field of the container's security context, or else of the pod's.
     pub fn security(self, field: &str) -> &'a Value {
         let own = &self.container["securityContext"][field];
-        if own.is_null() {
-            &self.pod["spec"]["securityContext"][field]
-        } else {
-            own
-        }
+        if own.is_null() { &self.pod["spec"]["securityContext"][field] } else { own }
     }
 
     /// Without metadata. `ids` are the user and the group of the member's image, once an earlier pod has shown them.
@@ -145,11 +138,8 @@ impl<'a> Template<'a> {
     /// Gives each container the member's requests and limits.
     pub fn copy_resources(self, definition: &mut Value) {
         for kind in ["containers", "initContainers"] {
-            for container in definition["spec"]
-                .get_mut(kind)
-                .and_then(Value::as_array_mut)
-                .into_iter()
-                .flatten()
+            for container in
+                definition["spec"].get_mut(kind).and_then(Value::as_array_mut).into_iter().flatten()
             {
                 container["resources"] = self.container["resources"].clone();
             }
@@ -175,9 +165,7 @@ impl<'a> Template<'a> {
                 }
             }
         });
-        copied
-            .chain([json!({"name": "RUNBOOK_ORIGINS", "value": STATE_ROOT})])
-            .collect()
+        copied.chain([json!({"name": "RUNBOOK_ORIGINS", "value": STATE_ROOT})]).collect()
     }
 
     fn volumes_and_mounts(self) -> (Vec<Value>, Vec<Value>) {
@@ -287,27 +275,12 @@ mod tests {
 
         let made = template.definition("debian", None);
         let spec = &made["spec"];
-        assert_eq!(
-            spec["containers"][0]["env"][0],
-            json!({"name": "POD", "value": "etcd-0"})
-        );
-        assert_eq!(
-            spec["containers"][0]["envFrom"],
-            json!([{"configMapRef": {}}])
-        );
-        assert_eq!(
-            (&spec["nodeName"], &spec["affinity"]),
-            (&json!("a"), &Value::Null)
-        );
+        assert_eq!(spec["containers"][0]["env"][0], json!({"name": "POD", "value": "etcd-0"}));
+        assert_eq!(spec["containers"][0]["envFrom"], json!([{"configMapRef": {}}]));
+        assert_eq!((&spec["nodeName"], &spec["affinity"]), (&json!("a"), &Value::Null));
         let volumes: Vec<_> = items(&spec["volumes"]).map(|v| text(&v["name"])).collect();
-        assert_eq!(
-            volumes,
-            ["data", "runbook-runbook", "runbook-tmp", "runbook-var"]
-        );
-        assert_eq!(
-            spec["containers"][0]["securityContext"]["runAsUser"],
-            NOBODY
-        );
+        assert_eq!(volumes, ["data", "runbook-runbook", "runbook-tmp", "runbook-var"]);
+        assert_eq!(spec["containers"][0]["securityContext"]["runAsUser"], NOBODY);
         assert_eq!(spec["containers"][1]["command"][0], "/bin/etcd");
     }
 }

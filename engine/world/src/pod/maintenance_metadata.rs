@@ -20,10 +20,8 @@ const ONLY_FOR_MEMBER: [&str; 4] = [
 /// `set` may be null. The pod's own metadata isn't copied, because controllers and network plugins keep
 /// their state there.
 pub(super) fn metadata(member: Template<'_>, set: &Value, services: &[Value]) -> Value {
-    let (name, template) = (
-        text(&member.pod["metadata"]["name"]),
-        &set["spec"]["template"]["metadata"],
-    );
+    let (name, template) =
+        (text(&member.pod["metadata"]["name"]), &set["spec"]["template"]["metadata"]);
     let mut selected = Vec::new();
     for selectors in [
         &set["spec"]["selector"],
@@ -36,20 +34,14 @@ pub(super) fn metadata(member: Template<'_>, set: &Value, services: &[Value]) ->
         let still_matches = entries(selector).all(|(key, value)| {
             template["labels"][key] == *value && !selected.contains(&key.as_str())
         });
-        selected.extend(
-            entries(selector)
-                .filter(|_| still_matches)
-                .map(|(key, _)| key.as_str()),
-        );
+        selected.extend(entries(selector).filter(|_| still_matches).map(|(key, _)| key.as_str()));
     }
     let mut made =
         json!({"name": format!("{name}-runbook"), "labels": {LABEL: name}, "annotations": {}});
     for (key, value) in entries(&template["labels"]) {
         // A value has at most 63 characters.
         made["labels"][key] = if selected.contains(&key.as_str()) {
-            format!("{:.55}-runbook", text(value))
-                .trim_start_matches('-')
-                .into()
+            format!("{:.55}-runbook", text(value)).trim_start_matches('-').into()
         } else {
             value.clone()
         };
@@ -88,15 +80,9 @@ mod tests {
             "labels": {"app": "etcd", "peer": "", "tier": "db", "team": "shop"},
             "annotations": {"sidecar.istio.io/inject": "false", "prometheus.io/scrape": "true"},
         }}}});
-        let member = Template {
-            pod: &pod,
-            container: &Value::Null,
-        };
-        let selectors = [
-            json!({"peer": ""}),
-            json!({"app": "etcd", "team": "shop"}),
-            json!({"team": "other"}),
-        ];
+        let member = Template { pod: &pod, container: &Value::Null };
+        let selectors =
+            [json!({"peer": ""}), json!({"app": "etcd", "team": "shop"}), json!({"team": "other"})];
         let made = metadata(
             member,
             &set,
@@ -106,9 +92,6 @@ mod tests {
             made["labels"],
             json!({LABEL: "etcd-0", "app": "etcd-runbook", "peer": "runbook", "tier": "db-runbook", "team": "shop"})
         );
-        assert_eq!(
-            made["annotations"],
-            json!({"sidecar.istio.io/inject": "false"})
-        );
+        assert_eq!(made["annotations"], json!({"sidecar.istio.io/inject": "false"}));
     }
 }

@@ -127,11 +127,7 @@ impl Pod {
                 .map(|pod| &pod.kubectl)
                 .find(|known| known.session.options == *options);
             let new = || {
-                Arc::new(Kubectl::new(
-                    options,
-                    connection.connect_timeout_s,
-                    Arc::clone(settings),
-                ))
+                Arc::new(Kubectl::new(options, connection.connect_timeout_s, Arc::clone(settings)))
             };
             let kubectl = known.cloned().unwrap_or_else(new);
             let maintenance_pod = format!("{}-runbook", connection.address);
@@ -155,11 +151,7 @@ impl Pod {
 
     fn error(&self, KubectlError { fault, detail }: KubectlError) -> HostError {
         let host = self.host.clone();
-        HostError::Kubectl {
-            host,
-            fault,
-            detail,
-        }
+        HostError::Kubectl { host, fault, detail }
     }
 }
 

@@ -42,10 +42,8 @@ impl Container<'_> {
         let spec = &template.pod["spec"];
         // Sidecars are listed among the init containers.
         for container in items(&spec["containers"]).chain(items(&spec["initContainers"])) {
-            let (hook, is_own) = (
-                &container["lifecycle"]["preStop"],
-                container == template.container,
-            );
+            let (hook, is_own) =
+                (&container["lifecycle"]["preStop"], container == template.container);
             let script = match command(hook)[..] {
                 [path] if is_own => self.file(path).await.ok(),
                 _ => None,
@@ -122,19 +120,8 @@ impl Pod {
         member_id: Option<u64>,
     ) -> Result<(), HostError> {
         let id = member_id.map(|id| format!("{id:x}")).unwrap_or_default();
-        let words = [
-            "/bin/sh",
-            "-c",
-            POD_NOTES,
-            "notes",
-            "renew",
-            &spec.data_dir,
-            &id,
-        ];
-        Box::pin(self.execute(&words))
-            .await
-            .map(drop)
-            .map_err(|error| self.error(error))
+        let words = ["/bin/sh", "-c", POD_NOTES, "notes", "renew", &spec.data_dir, &id];
+        Box::pin(self.execute(&words)).await.map(drop).map_err(|error| self.error(error))
     }
 }
 
@@ -150,30 +137,18 @@ mod tests {
     #[test]
     fn only_known_hooks_need_no_consent() {
         let kind = |words: &[&str], script| classify(&json!({"exec": {"command": words}}), script);
-        assert_eq!(
-            kind(&["/bin/sh", "-c", "sleep 5"], None),
-            StopHook::Harmless
-        );
-        assert_eq!(
-            kind(&["sh", "/stop"], Some("#!/bin/sh\n")),
-            StopHook::Harmless
-        );
+        assert_eq!(kind(&["/bin/sh", "-c", "sleep 5"], None), StopHook::Harmless);
+        assert_eq!(kind(&["sh", "/stop"], Some("#!/bin/sh\n")), StopHook::Harmless);
         assert_eq!(kind(&[IMAGES_HOOK], None), StopHook::Blockable);
         assert_eq!(kind(&[IMAGES_HOOK], Some("leave")), StopHook::Unknown);
-        assert_eq!(
-            kind(&["sh", "-c", "sleep 5; leave"], None),
-            StopHook::Unknown
-        );
+        assert_eq!(kind(&["sh", "-c", "sleep 5; leave"], None), StopHook::Unknown);
         assert_eq!(classify(&json!({"httpGet": {}}), None), StopHook::Unknown);
     }
 
     #[test]
     fn notes_follow_the_data() {
         let claim = tempfile::tempdir().unwrap();
-        let (data, note) = (
-            claim.path().join("data"),
-            claim.path().join("member_removal.log"),
-        );
+        let (data, note) = (claim.path().join("data"), claim.path().join("member_removal.log"));
         let run = |verb, id| {
             let status = Command::new("sh")
                 .args(["-c", POD_NOTES, "notes", verb])

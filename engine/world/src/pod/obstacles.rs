@@ -102,17 +102,10 @@ impl Pod {
             self.check_restore(template.pod),
             self.check_join(template, facts, spec)
         );
-        let found = [
-            (PodWork::Start, start),
-            (PodWork::Restore, restore),
-            (PodWork::Join, join),
-        ];
-        let found = found.into_iter().filter_map(|(prevents, checked)| {
-            Some(PodObstacle {
-                prevents,
-                ..checked.err()?
-            })
-        });
+        let found = [(PodWork::Start, start), (PodWork::Restore, restore), (PodWork::Join, join)];
+        let found = found
+            .into_iter()
+            .filter_map(|(prevents, checked)| Some(PodObstacle { prevents, ..checked.err()? }));
         found.collect()
     }
 
@@ -224,14 +217,8 @@ impl Pod {
         ];
         let checks = rights.map(async |(verb, subresource, name)| {
             let resource = format!("pods/{subresource}");
-            let what = format!(
-                "this user may not {verb} {}",
-                resource.trim_end_matches('/')
-            );
-            let may = self
-                .kubectl
-                .may(&self.host, (verb, subresource), name)
-                .await?;
+            let what = format!("this user may not {verb} {}", resource.trim_end_matches('/'));
+            let may = self.kubectl.may(&self.host, (verb, subresource), name).await?;
             unless(may, what, ROLE_HELP)
         });
         join_all(checks).await.into_iter().collect::<Checked>()?;
@@ -255,9 +242,7 @@ impl Pod {
             return Ok(());
         }
         let script = r#"[ ! -e "$0" ] || echo found"#;
-        let found = self
-            .execute(&["/bin/sh", "-c", script, RECOVERY_MARKER])
-            .await?;
+        let found = self.execute(&["/bin/sh", "-c", script, RECOVERY_MARKER]).await?;
         unless(
             found.is_empty(),
             format!(
@@ -313,11 +298,7 @@ impl Pod {
                 container.name()
             )
         };
-        unless(
-            may_join,
-            "it has no PVC, and its next pod would try to create a new cluster",
-            help,
-        )
+        unless(may_join, "it has no PVC, and its next pod would try to create a new cluster", help)
     }
 
     async fn check_join(
@@ -335,10 +316,7 @@ impl Pod {
         let name = &set["spec"]["serviceName"];
         unless(
             self.get(Kind::Service, name).await?["spec"]["publishNotReadyAddresses"] == true,
-            format!(
-                "the Service {} gives a pod no DNS name until it has joined",
-                text(name)
-            ),
+            format!("the Service {} gives a pod no DNS name until it has joined", text(name)),
             "set `publishNotReadyAddresses: true` in that Service",
         )
     }
@@ -405,10 +383,7 @@ fn check_node(node: &Value) -> Checked {
         format!("its node {name} isn't Ready, so nothing would prove that the member has stopped"),
         "bring the node back, or delete the Node once it is off for good",
     )
-    .map_err(|found| PodObstacle {
-        is_about_node: true,
-        ..found
-    })?;
+    .map_err(|found| PodObstacle { is_about_node: true, ..found })?;
     let kubelet = text(&status["nodeInfo"]["kubeletVersion"]);
     unless(
         Version::parse(kubelet).is_some_and(|version| version.series() >= (1, 27)),
@@ -424,10 +399,7 @@ fn check_owner(set: &Value) -> Checked {
     {
         let (kind, owner) = (text(&owner["kind"]), text(&owner["name"]));
         let what = format!("the StatefulSet {name} belongs to the {kind} {owner}");
-        return Err(obstacle(
-            what,
-            "use that object's operator, which could undo a run's work",
-        ));
+        return Err(obstacle(what, "use that object's operator, which could undo a run's work"));
     }
     Ok(())
 }
@@ -447,10 +419,7 @@ fn check_claim(claim: &Value) -> Checked {
 }
 
 fn check_peer_certificates(template: Template<'_>, facts: &PodFacts, spec: &MemberSpec) -> Checked {
-    let (settings, help) = (
-        &facts.etcd.settings,
-        "replace the member as its chart describes",
-    );
+    let (settings, help) = (&facts.etcd.settings, "replace the member as its chart describes");
     unless(
         !spec.peer_url().starts_with("https")
             || settings.is_on("peer-cert-file")
@@ -501,9 +470,7 @@ mod tests {
     #[test]
     fn a_claim_has_to_be_bound_and_shareable() {
         let claim = |phase, mode| {
-            what(check_claim(
-                &json!({"spec": {"accessModes": [mode]}, "status": {"phase": phase}}),
-            ))
+            what(check_claim(&json!({"spec": {"accessModes": [mode]}, "status": {"phase": phase}})))
         };
         assert_eq!(claim("Bound", "ReadWriteOnce"), "");
         assert!(claim("Lost", "ReadWriteOnce").contains("isn't Bound"));

@@ -44,9 +44,7 @@ impl Pod {
     }
 
     async fn server_version(&self) -> Option<Version> {
-        let answer = self
-            .kubectl
-            .get_path(&self.host, "/version".to_owned(), Duration::MAX);
+        let answer = self.kubectl.get_path(&self.host, "/version".to_owned(), Duration::MAX);
         Version::parse(text(&answer.await.ok()?["gitVersion"]))
     }
 
@@ -64,22 +62,13 @@ impl Pod {
 
     /// Whether the StatefulSet wouldn't create this pod now, because of a pod before it.
     pub async fn waits_for_earlier_pod(&self) -> Result<bool, HostError> {
-        let pod = self
-            .read(Duration::ZERO)
-            .await
-            .map_err(|error| self.error(error))?;
+        let pod = self.read(Duration::ZERO).await.map_err(|error| self.error(error))?;
         let set = self.stateful_set(&pod).await.unwrap_or_default();
         if self.ordered_set(&set).await.is_none() {
             return Ok(false);
         }
-        for name in pod_names(&set)
-            .iter()
-            .take_while(|name| **name != self.name)
-        {
-            let earlier = self
-                .kubectl
-                .get(&self.host, Kind::Pod, name, Duration::ZERO)
-                .await;
+        for name in pod_names(&set).iter().take_while(|name| **name != self.name) {
+            let earlier = self.kubectl.get(&self.host, Kind::Pod, name, Duration::ZERO).await;
             if !earlier.is_ok_and(|pod| is_ready(&pod) && !is_deleted(&pod)) {
                 return Ok(true);
             }
@@ -124,27 +113,16 @@ fn classify(probe: &Value, container: &Value, metrics_urls: &str) -> Readiness {
     let named = items(&container["ports"]).find(|known| port.is_string() && known["name"] == *port);
     let port = named.map_or(port, |known| &known["containerPort"]);
     // The client port serves nothing until the member has had a leader.
-    let is_metrics_port = metrics_urls
-        .split(',')
-        .any(|url| url.ends_with(&format!(":{port}")));
-    let is_local = ["/livez", "/metrics", "serializable=true"]
-        .iter()
-        .any(|part| path.contains(part));
+    let is_metrics_port = metrics_urls.split(',').any(|url| url.ends_with(&format!(":{port}")));
+    let is_local =
+        ["/livez", "/metrics", "serializable=true"].iter().any(|part| path.contains(part));
     if is_local {
-        return if is_metrics_port {
-            Readiness::Process
-        } else {
-            Readiness::Unknown
-        };
+        return if is_metrics_port { Readiness::Process } else { Readiness::Unknown };
     }
     let command = probe["exec"]["command"].to_string();
     let asks_health = matches!(path.split('?').next(), Some("/health" | "/readyz"))
         || HEALTH_COMMANDS.iter().any(|word| command.contains(word));
-    if asks_health {
-        Readiness::Quorum
-    } else {
-        Readiness::Unknown
-    }
+    if asks_health { Readiness::Quorum } else { Readiness::Unknown }
 }
 
 #[cfg(test)]
@@ -163,17 +141,10 @@ mod tests {
             (http("/health?serializable=true", 2381), Readiness::Process),
             (http("/livez", 2379), Readiness::Unknown),
             (http("/readyz", 2381), Readiness::Quorum),
-            (
-                exec("/opt/bitnami/scripts/etcd/healthcheck.sh"),
-                Readiness::Quorum,
-            ),
+            (exec("/opt/bitnami/scripts/etcd/healthcheck.sh"), Readiness::Quorum),
             (exec("/ready"), Readiness::Unknown),
         ] {
-            assert_eq!(
-                classify(&probe, &Value::Null, "http://0.0.0.0:2381"),
-                expected,
-                "{probe}"
-            );
+            assert_eq!(classify(&probe, &Value::Null, "http://0.0.0.0:2381"), expected, "{probe}");
         }
     }
 

@@ -66,10 +66,7 @@ impl Pod {
             machine_id: text(&owner.unwrap_or(metadata)["uid"]).to_owned(),
             hostname: pod.name.clone(),
             addresses: addresses.collect(),
-            services: spec
-                .map(|spec| (spec.unit.clone(), service(&pod)))
-                .into_iter()
-                .collect(),
+            services: spec.map(|spec| (spec.unit.clone(), service(&pod))).into_iter().collect(),
             ..HostFacts::default()
         };
         for path in &request.certificates {
@@ -97,10 +94,7 @@ impl Pod {
         }
         for path in &request.data_dirs {
             let claim = container.template().claim(path);
-            let restore = records
-                .restore
-                .clone()
-                .filter(|restore| restore.data_dir == *path);
+            let restore = records.restore.clone().filter(|restore| restore.data_dir == *path);
             let unread = DataDirFacts {
                 exists: true,
                 is_unreadable: true,
@@ -114,8 +108,7 @@ impl Pod {
         (facts.lock, facts.last_run) = (records.lock, records.history.pop().map(Box::new));
         if request.log_of.is_some() || request.evidence.is_some() {
             let log = Box::pin(self.log(&object, &pod)).await;
-            pod.unread
-                .extend(log.as_ref().err().map(|why| ("the log", why.to_string())));
+            pod.unread.extend(log.as_ref().err().map(|why| ("the log", why.to_string())));
             facts.log = log.unwrap_or_default();
         }
         facts.pod = Some(Box::new(pod));
@@ -143,15 +136,9 @@ async fn read_definition(
 ) -> PodFacts {
     let mut pod = state::read(object, container.name());
     container.read_settings(&mut pod).await;
-    let named = spec
-        .into_iter()
-        .flat_map(|spec| spec.client_cert.iter().chain(&spec.client_key));
+    let named = spec.into_iter().flat_map(|spec| spec.client_cert.iter().chain(&spec.client_key));
     container.add_sources(named.map(String::as_str), &mut pod);
-    let data_dir = pod
-        .etcd
-        .settings
-        .get("data-dir")
-        .or(spec.map(|spec| spec.data_dir.as_str()));
+    let data_dir = pod.etcd.settings.get("data-dir").or(spec.map(|spec| spec.data_dir.as_str()));
     let metrics_urls = pod.etcd.settings.get("listen-metrics-urls");
     pod.readiness = order::readiness(object, metrics_urls.unwrap_or_default());
     pod.claims = container.template().claims();
@@ -181,9 +168,7 @@ fn service(pod: &PodFacts) -> ServiceFacts {
 /// Leaves out a key that is in the same file.
 fn certificates_in(pem: &str) -> String {
     const END: &str = "-----END CERTIFICATE-----";
-    let blocks = pem
-        .split_inclusive(END)
-        .filter(|block| block.ends_with(END));
+    let blocks = pem.split_inclusive(END).filter(|block| block.ends_with(END));
     let blocks =
         blocks.filter_map(|block| block.get(block.rfind("-----BEGIN CERTIFICATE-----")?..));
     blocks.flat_map(|block| [block, "\n"]).collect()

@@ -17,13 +17,9 @@ impl Pod {
         let read = async {
             let object = self.read(MAX_AGE).await?;
             let container = Container::of(self, &object)?.name();
-            let path = format!(
-                "{}/log?container={container}",
-                self.kubectl.path(Kind::Pod, &self.name)
-            );
-            self.kubectl
-                .send(&self.host, Method::GET, &path, &Value::Null)
-                .await
+            let path =
+                format!("{}/log?container={container}", self.kubectl.path(Kind::Pod, &self.name));
+            self.kubectl.send(&self.host, Method::GET, &path, &Value::Null).await
         };
         let log = read.await.map_err(|error| self.error(error))?;
         Ok(last_config(&log, member_id).unwrap_or_default())
@@ -32,21 +28,15 @@ impl Pod {
 
 fn last_config(log: &str, member_id: u64) -> Option<RaftConfig> {
     let start = format!("{member_id:x} switched to configuration voters=(");
-    log.lines()
-        .rev()
-        .filter(|line| line.contains(&start))
-        .find_map(|line| {
-            let message = message(line)?;
-            let (voters, rest) = message.strip_prefix(&start)?.split_once(')')?;
-            let learners = match rest {
-                "" => "",
-                rest => rest.strip_prefix(" learners=(")?.strip_suffix(')')?,
-            };
-            Some(RaftConfig {
-                voters: ids(voters)?,
-                learners: ids(learners)?,
-            })
-        })
+    log.lines().rev().filter(|line| line.contains(&start)).find_map(|line| {
+        let message = message(line)?;
+        let (voters, rest) = message.strip_prefix(&start)?.split_once(')')?;
+        let learners = match rest {
+            "" => "",
+            rest => rest.strip_prefix(" learners=(")?.strip_suffix(')')?,
+        };
+        Some(RaftConfig { voters: ids(voters)?, learners: ids(learners)? })
+    })
 }
 
 /// Only the message itself counts: etcd also logs the keys of slow requests, which clients choose.
@@ -73,10 +63,7 @@ mod tests {
         let key = r#"{"msg":"slow","request":"a switched to configuration voters=(10 11 12)"}"#;
         assert_eq!(last_config(old, 10).unwrap().voters, [10].into());
         let found = last_config(&[old, new, key].join("\n"), 10).unwrap();
-        assert_eq!(
-            (found.voters, found.learners),
-            ([10, 11].into(), [12].into())
-        );
+        assert_eq!((found.voters, found.learners), ([10, 11].into(), [12].into()));
         assert_eq!(last_config(new, 11), None);
     }
 }

@@ -70,16 +70,10 @@ impl Records {
         if let Some(rival) = earlier.filter(|claim| claim.turn == turn && claim.process != *lock) {
             return Err(Some(rival.process.clone()));
         }
-        let id = earlier
-            .and_then(|claim| claim.journal.clone())
-            .or_else(|| journal_id(&journal.text));
+        let id =
+            earlier.and_then(|claim| claim.journal.clone()).or_else(|| journal_id(&journal.text));
         self.claims.retain(|claim| claim.process.run != *run);
-        self.claims.push(Claim {
-            process: lock.clone(),
-            turn,
-            touched_s: now_s,
-            journal: id,
-        });
+        self.claims.push(Claim { process: lock.clone(), turn, touched_s: now_s, journal: id });
         self.lock = Some(lock.clone());
         self.add_line(serde_json::from_str(&journal.summary).ok());
         Ok(())
@@ -88,11 +82,7 @@ impl Records {
     /// A run records its end after it has released the lock, so only a later turn prevents that.
     pub fn touch(&mut self, run: &str, journal: &JournalUpdate, now_s: i64) -> Result<(), Fenced> {
         self.check_turn(run, journal.turn)?;
-        if let Some(claim) = self
-            .claims
-            .iter_mut()
-            .find(|claim| claim.process.run == run)
-        {
+        if let Some(claim) = self.claims.iter_mut().find(|claim| claim.process.run == run) {
             // Most calls only check the lock, and then nothing has to be written.
             if now_s.abs_diff(claim.touched_s) >= TOUCH_INTERVAL_S / 2
                 || !journal.summary.is_empty()
@@ -101,9 +91,7 @@ impl Records {
             }
             self.add_line(serde_json::from_str(&journal.summary).ok());
         }
-        self.is_held_by(run)
-            .then_some(())
-            .ok_or_else(|| self.lock.clone())
+        self.is_held_by(run).then_some(()).ok_or_else(|| self.lock.clone())
     }
 
     pub fn release(&mut self, run: &str, turn: u32) -> Result<(), Fenced> {
@@ -117,10 +105,7 @@ impl Records {
         let was_held = self.lock.take_if(|lock| lock.run == summary.run).is_some();
         // Another machine has no journal, so the last line says more about the run.
         let last = self.history.iter().rfind(|line| line.run == summary.run);
-        let mut line = last
-            .filter(|_| summary.runbook.is_empty())
-            .unwrap_or(summary)
-            .clone();
+        let mut line = last.filter(|_| summary.runbook.is_empty()).unwrap_or(summary).clone();
         line.unlocked_by.clone_from(&summary.unlocked_by);
         line.overrides.extend(summary.overrides.clone());
         self.add_line(self.claim(&summary.run).map(|_| line));
@@ -148,18 +133,11 @@ mod tests {
     use super::*;
 
     fn process(run: &str, holder: &str) -> LockFacts {
-        LockFacts {
-            run: run.to_owned(),
-            holder: holder.to_owned(),
-            since: String::new(),
-        }
+        LockFacts { run: run.to_owned(), holder: holder.to_owned(), since: String::new() }
     }
 
     fn turn(turn: u32) -> JournalUpdate {
-        JournalUpdate {
-            turn,
-            ..JournalUpdate::default()
-        }
+        JournalUpdate { turn, ..JournalUpdate::default() }
     }
 
     #[test]
@@ -167,10 +145,7 @@ mod tests {
         let (first, second, mut records) =
             (process("a", "ann"), process("a", "bob"), Records::default());
         records.take(&first, &turn(0), 0).unwrap();
-        assert_eq!(
-            records.take(&process("b", "bob"), &turn(0), 0),
-            Err(Some(first.clone()))
-        );
+        assert_eq!(records.take(&process("b", "bob"), &turn(0), 0), Err(Some(first.clone())));
         assert_eq!(records.take(&second, &turn(0), 0), Err(Some(first)));
         records.take(&second, &turn(1), 0).unwrap();
         assert_eq!(records.touch("a", &turn(0), 0), Err(Some(second.clone())));
@@ -189,18 +164,9 @@ mod tests {
                 ..RunSummary::default()
             };
             let summary = serde_json::to_string(&line).unwrap();
-            records
-                .take(
-                    &process(&run, "ann"),
-                    &JournalUpdate { summary, ..turn(0) },
-                    0,
-                )
-                .unwrap();
+            records.take(&process(&run, "ann"), &JournalUpdate { summary, ..turn(0) }, 0).unwrap();
             records.release(&run, 0).unwrap();
         }
-        assert_eq!(
-            Vec::from_iter(records.history.iter().map(|line| &line.run)),
-            ["5", "6", "7"]
-        );
+        assert_eq!(Vec::from_iter(records.history.iter().map(|line| &line.run)), ["5", "6", "7"]);
     }
 }

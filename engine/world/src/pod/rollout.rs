@@ -15,19 +15,14 @@ pub(super) fn is_unfinished(set: &Value) -> bool {
 }
 
 fn partition(set: &Value) -> u64 {
-    set["spec"]["updateStrategy"]["rollingUpdate"]["partition"]
-        .as_u64()
-        .unwrap_or(0)
+    set["spec"]["updateStrategy"]["rollingUpdate"]["partition"].as_u64().unwrap_or(0)
 }
 
 impl Pod {
     /// None if no rollout concerns the pod.
     pub(super) fn template(&self, pod: &Value, set: &Value) -> Option<PodTemplate> {
         let kubectl = self.kubectl_command();
-        let delete = format!(
-            "{kubectl} delete pod {} --ignore-not-found",
-            quote(&self.name)
-        );
+        let delete = format!("{kubectl} delete pod {} --ignore-not-found", quote(&self.name));
         let revision = &pod["metadata"]["labels"]["controller-revision-hash"];
         let is_old = *revision == set["status"]["currentRevision"];
         let is_new = *revision == set["status"]["updateRevision"];
@@ -36,10 +31,7 @@ impl Pod {
             (true, false) => Some(PodTemplate::Old {
                 is_next: is_unfinished(set) && set["spec"]["updateStrategy"]["type"] != "OnDelete",
             }),
-            (false, true) => Some(PodTemplate::New {
-                roll_back: roll_back(&kubectl, set),
-                delete,
-            }),
+            (false, true) => Some(PodTemplate::New { roll_back: roll_back(&kubectl, set), delete }),
             (false, false) => Some(PodTemplate::Withdrawn { delete }),
         }
     }
@@ -50,9 +42,8 @@ fn roll_back(kubectl: &str, set: &Value) -> String {
     let metadata = &set["metadata"];
     match metadata["annotations"]["meta.helm.sh/release-name"].as_str() {
         Some(release) => {
-            let helm = kubectl
-                .replacen("kubectl", "helm", 1)
-                .replace("--context=", "--kube-context=");
+            let helm =
+                kubectl.replacen("kubectl", "helm", 1).replace("--context=", "--kube-context=");
             format!("{helm} rollback {}", quote(release))
         }
         // The previous template may have failed, too.
@@ -67,15 +58,8 @@ fn roll_back(kubectl: &str, set: &Value) -> String {
 /// None if the next pod has the same definition as this one.
 pub(super) fn next_pod(pod: &Value, set: &Value) -> Option<Value> {
     let name = text(&pod["metadata"]["name"]);
-    let is_kept = pod_names(set)
-        .iter()
-        .zip(0..partition(set))
-        .any(|(kept, _)| kept == name);
-    let revision = if is_kept {
-        "currentRevision"
-    } else {
-        "updateRevision"
-    };
+    let is_kept = pod_names(set).iter().zip(0..partition(set)).any(|(kept, _)| kept == name);
+    let revision = if is_kept { "currentRevision" } else { "updateRevision" };
     let is_observed = set["metadata"]["generation"] == set["status"]["observedGeneration"];
     if is_observed
         && pod["metadata"]["labels"]["controller-revision-hash"] == set["status"][revision]
@@ -110,10 +94,7 @@ mod tests {
             r#"kubectl rollout undo statefulset etcd --to-revision="$(kubectl get controllerrevision etcd-7d -o 'jsonpath={.revision}')""#
         );
         set["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "kv"});
-        assert_eq!(
-            roll_back(kubectl, &set),
-            "helm -n shop --kube-context=prod rollback kv"
-        );
+        assert_eq!(roll_back(kubectl, &set), "helm -n shop --kube-context=prod rollback kv");
     }
 
     #[test]
@@ -126,10 +107,7 @@ mod tests {
         });
         let pod = |name| json!({"metadata": {"name": name, "labels": {"controller-revision-hash": "old"}}});
         assert_eq!(next_pod(&pod("etcd-1"), &set), None);
-        assert_eq!(
-            next_pod(&pod("etcd-2"), &set).unwrap()["spec"]["volumes"],
-            volumes
-        );
+        assert_eq!(next_pod(&pod("etcd-2"), &set).unwrap()["spec"]["volumes"], volumes);
         assert!(is_unfinished(&set));
         set["status"]["updatedReplicas"] = 1.into();
         assert!(!is_unfinished(&set));

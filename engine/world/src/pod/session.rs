@@ -75,9 +75,7 @@ impl KubectlSessions {
             config: same.map(|known| known.config.clone()).unwrap_or_default(),
             login: OnceLock::new(),
             namespace: OnceLock::new(),
-            proxy: same
-                .map(|known| Arc::clone(&known.proxy))
-                .unwrap_or_default(),
+            proxy: same.map(|known| Arc::clone(&known.proxy)).unwrap_or_default(),
             has_refused_upgrade: AtomicBool::new(false),
             forwards: tokio::sync::Mutex::default(),
         });
@@ -104,9 +102,7 @@ impl Session {
     pub fn current_context(&self) -> Option<&str> {
         let flags = &self.options.flags;
         let is_named = flags.iter().any(|flag| flag.starts_with("--context"));
-        self.config()["current-context"]
-            .as_str()
-            .filter(|_| !is_named)
+        self.config()["current-context"].as_str().filter(|_| !is_named)
     }
 
     /// Whether the options only differ from its own by naming the context that it already uses.
@@ -131,9 +127,7 @@ impl Session {
             }
         };
         let has_http_proxy = !self.config()["clusters"][0]["cluster"]["proxy-url"].is_null()
-            || PROXY_VARIABLES
-                .iter()
-                .any(|name| !variable(name).is_empty());
+            || PROXY_VARIABLES.iter().any(|name| !variable(name).is_empty());
         let is_turned_off = variable(WEBSOCKETS_VARIABLE).eq_ignore_ascii_case("false");
         let was_refused = self.has_refused_upgrade.load(Ordering::Relaxed);
         !(has_http_proxy || self.has_server_path() || is_turned_off || was_refused)
@@ -174,10 +168,7 @@ impl Session {
     /// terminal must not lead a run to another cluster.
     pub fn command(&self) -> Command {
         let mut command = self.command_with_options();
-        command.args(
-            self.current_context()
-                .map(|name| format!("--context={name}")),
-        );
+        command.args(self.current_context().map(|name| format!("--context={name}")));
         command
     }
 

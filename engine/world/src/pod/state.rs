@@ -17,9 +17,7 @@ pub(super) fn read(object: &Value, container: &str) -> PodFacts {
     let exits = [&own["state"]["terminated"], &own["lastState"]["terminated"]];
     // The pod's own reason, such as an eviction, says more than that of its container.
     let causes = [status, &own["state"]["waiting"], exits[0]].into_iter();
-    let cause = causes
-        .chain(condition("PodScheduled"))
-        .find(|found| found["reason"].is_string());
+    let cause = causes.chain(condition("PodScheduled")).find(|found| found["reason"].is_string());
     let started_s = seconds(&own["state"]["running"]["startedAt"]);
     let state = match cause {
         _ if metadata["deletionTimestamp"].is_string() => "Terminating".to_owned(),
@@ -37,9 +35,7 @@ pub(super) fn read(object: &Value, container: &str) -> PodFacts {
         revision: shown(&metadata["labels"]["controller-revision-hash"]),
         phase: shown(&status["phase"]),
         state,
-        message: cause
-            .map(|cause| shown(&cause["message"]))
-            .filter(|message| !message.is_empty()),
+        message: cause.map(|cause| shown(&cause["message"])).filter(|message| !message.is_empty()),
         is_ready: condition("Ready").is_some_and(|ready| ready["status"] == "True"),
         started_s,
         restarts: own["restartCount"].as_u64().unwrap_or(0),

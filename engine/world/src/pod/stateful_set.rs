@@ -31,21 +31,12 @@ impl StatefulSet {
         limit_s: Option<u32>,
         settings: WorldSettings,
     ) -> Result<Self, HostError> {
-        let (kubectl, host) = (
-            Kubectl::new(&options, limit_s, Arc::new(settings)),
-            HostName::new(name),
-        );
-        let object = match kubectl
-            .get(&host, Kind::StatefulSet, name, Duration::ZERO)
-            .await
-        {
+        let (kubectl, host) =
+            (Kubectl::new(&options, limit_s, Arc::new(settings)), HostName::new(name));
+        let object = match kubectl.get(&host, Kind::StatefulSet, name, Duration::ZERO).await {
             Ok(object) => object,
             Err(KubectlError { fault, detail }) => {
-                return Err(HostError::Kubectl {
-                    host,
-                    fault,
-                    detail,
-                });
+                return Err(HostError::Kubectl { host, fault, detail });
             }
         };
         Ok(Self {
@@ -62,7 +53,5 @@ pub(super) fn pod_names(set: &Value) -> Vec<String> {
     let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
     let replicas = set["spec"]["replicas"].as_u64().unwrap_or(1);
     let ordinals = first..first + replicas;
-    ordinals
-        .map(|ordinal| format!("{name}-{ordinal}"))
-        .collect()
+    ordinals.map(|ordinal| format!("{name}-{ordinal}")).collect()
 }

@@ -159,16 +159,9 @@ impl HostAccess {
         target: LockTarget<'_>,
         turn: u32,
     ) -> Result<(), HostError> {
-        let journal = JournalUpdate {
-            turn,
-            ..JournalUpdate::default()
-        };
+        let journal = JournalUpdate { turn, ..JournalUpdate::default() };
         match self {
-            Self::Shell(_) => {
-                world
-                    .change_lock(target, LockCommand::Release, &journal)
-                    .await
-            }
+            Self::Shell(_) => world.change_lock(target, LockCommand::Release, &journal).await,
             Self::Pod(pod) => Box::pin(world.unlock_pod(pod, target, &journal)).await,
         }
     }

@@ -39,9 +39,7 @@ fn program_end(ended: Option<Output>) -> ProgramEnd {
     match ended.status.code() {
         Some(0) => {
             ended.stdout.truncate(OUTPUT_LIMIT + 1);
-            ProgramEnd::Succeeded {
-                output: ended.stdout,
-            }
+            ProgramEnd::Succeeded { output: ended.stdout }
         }
         Some(status) => {
             let errors = String::from_utf8_lossy(&ended.stderr);
@@ -63,22 +61,14 @@ pub(crate) fn command(script: &str, env: &[(String, String)]) -> Command {
 /// Returns None if the command was stopped at the deadline.
 pub(crate) async fn run(mut command: Command, deadline: Instant) -> io::Result<Option<Output>> {
     // In a group of its own, it can finish after the first Ctrl-C, like work on hosts.
-    command
-        .process_group(0)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
+    command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn()?;
     let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
 
     let ended = async {
         let (stdout, stderr) =
             tokio::try_join!(read(child.stdout.take()), read(child.stderr.take()))?;
-        Ok(Output {
-            status: child.wait().await?,
-            stdout,
-            stderr,
-        })
+        Ok(Output { status: child.wait().await?, stdout, stderr })
     };
     if let Ok(ended) = tokio::time::timeout_at(deadline, ended).await {
         return ended.map(Some);
@@ -92,18 +82,11 @@ pub(crate) async fn run(mut command: Command, deadline: Instant) -> io::Result<O
 async fn read(stream: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if let Some(mut stream) = stream {
-        (&mut stream)
-            .take(STREAM_LIMIT)
-            .read_to_end(&mut bytes)
-            .await?;
+        (&mut stream).take(STREAM_LIMIT).read_to_end(&mut bytes).await?;
         if tokio::io::copy(&mut stream, &mut tokio::io::sink()).await? > 0 {
             // Half of a secret wouldn't be masked.
             let line_end = bytes.iter().rposition(|byte| *byte == b'\n');
-            bytes.truncate(
-                line_end
-                    .filter(|end| *end > OUTPUT_LIMIT)
-                    .unwrap_or(bytes.len()),
-            );
+            bytes.truncate(line_end.filter(|end| *end > OUTPUT_LIMIT).unwrap_or(bytes.len()));
             bytes.extend(b"\n(the rest is omitted)");
         }
     }

@@ -129,12 +129,7 @@ impl RealWorld {
         let members = Members::new(forwarder, credentials).with_user(user);
         let members = Arc::new(members.with_known_routes(known_routes));
         let specs = Arc::new(state.settings.members.clone());
-        Self {
-            state,
-            members,
-            specs,
-            default_timeouts: Arc::default(),
-        }
+        Self { state, members, specs, default_timeouts: Arc::default() }
     }
 
     pub fn settings(&self) -> &WorldSettings {
@@ -162,9 +157,7 @@ impl RealWorld {
             data_dir: member.map_or("", |spec| &spec.data_dir),
             member: self.specs.get(host),
             etcd_login: None,
-            container: member
-                .and_then(|spec| spec.container.as_deref())
-                .unwrap_or(""),
+            container: member.and_then(|spec| spec.container.as_deref()).unwrap_or(""),
             empties_listed_member: false,
             is_local: self.state.link(host).is_ok_and(|link| link.is_local()),
             journal: JournalRecords::default(),
@@ -175,20 +168,14 @@ impl RealWorld {
     #[must_use]
     pub fn with_members(&self, members: BTreeMap<HostName, MemberSpec>) -> Self {
         let specs = Arc::new(members);
-        Self {
-            specs,
-            ..self.clone()
-        }
+        Self { specs, ..self.clone() }
     }
 
     /// The same connections, for a run of a new plan: the plan decides which claims it works on.
     #[must_use]
     pub fn with_maintenance_pods(&self, plan: &Plan) -> Self {
         let mut members = BTreeMap::clone(&self.specs);
-        let planned = plan
-            .members
-            .iter()
-            .filter(|(_, spec)| spec.has_maintenance_pod);
+        let planned = plan.members.iter().filter(|(_, spec)| spec.has_maintenance_pod);
         members.extend(planned.map(|(host, spec)| (host.clone(), spec.clone())));
         self.with_members(members)
     }
@@ -197,10 +184,7 @@ impl RealWorld {
     /// No default fits every link, so their time starts again whenever a transfer makes progress.
     #[must_use]
     pub fn with_default_timeouts(&self, steps: BTreeSet<usize>) -> Self {
-        Self {
-            default_timeouts: Arc::new(steps),
-            ..self.clone()
-        }
+        Self { default_timeouts: Arc::new(steps), ..self.clone() }
     }
 
     /// Connects to all these hosts at the same time; hosts that are already connected cost nothing.

@@ -104,9 +104,7 @@ impl Drop for Questions {
 /// A host can word its own questions, but ssh puts `(USER@HOST)` before those.
 fn wanted(question: &str) -> Wanted {
     match question.strip_prefix("Enter passphrase for key '") {
-        Some(rest) => Wanted::Passphrase {
-            key: rest.trim_end().trim_end_matches("':").to_owned(),
-        },
+        Some(rest) => Wanted::Passphrase { key: rest.trim_end().trim_end_matches("':").to_owned() },
         None if question.contains("(yes/no") => Wanted::Trust,
         None => Wanted::Password,
     }

@@ -62,13 +62,7 @@ impl Channel {
     /// just the connection. Always false for a shell that has run a program before: its error may
     /// have arrived late.
     pub async fn never_started(self) -> bool {
-        let Channel {
-            input,
-            output,
-            process,
-            has_run_program,
-            ..
-        } = self;
+        let Channel { input, output, process, has_run_program, .. } = self;
         if has_run_program {
             return false;
         }
@@ -93,9 +87,7 @@ impl Channel {
     /// the connection is up as far as we know.
     pub(super) async fn is_ready(&mut self) -> bool {
         let mut byte = [0; 1];
-        timeout(Duration::ZERO, self.output.read(&mut byte))
-            .await
-            .is_err()
+        timeout(Duration::ZERO, self.output.read(&mut byte)).await.is_err()
     }
 
     /// Discards the error output of earlier programs.

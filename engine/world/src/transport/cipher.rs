@@ -26,10 +26,7 @@ pub fn preferred_cipher(home: &Path) -> Option<&'static str> {
         let path = entry.ok()?.path();
         configs.push(fs::read_to_string(path).unwrap_or_default());
     }
-    configs
-        .iter()
-        .all(|config| allows_default(config))
-        .then_some(PREFERRED)
+    configs.iter().all(|config| allows_default(config)).then_some(PREFERRED)
 }
 
 /// Whether a configuration doesn't mention ciphers, and includes only files that are checked
@@ -77,9 +74,7 @@ mod tests {
             assert!(!allows_default(config), "{config}");
         }
         let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        assert!(!chooses_cipher(&words(
-            "-o StrictHostKeyChecking=yes -J bastion"
-        )));
+        assert!(!chooses_cipher(&words("-o StrictHostKeyChecking=yes -J bastion")));
         for arguments in [
             "-c aes256-ctr",
             "-caes256-ctr",

@@ -68,11 +68,7 @@ pub fn shell_command(
     }
     // sudo only needs a controlling terminal. The data stays in pipes, which change no byte.
     let quote = |word: String| {
-        if is_plain(&word) {
-            word
-        } else {
-            format!("\"{word}\"")
-        }
+        if is_plain(&word) { word } else { format!("\"{word}\"") }
     };
     let sudo = Vec::from_iter(sudo.into_iter().map(quote)).join(" ");
     words.extend([
@@ -97,11 +93,7 @@ fn sudo_words(sudo: &Become, prompt: Option<&str>) -> Vec<String> {
         None => words.push("-n".to_owned()),
     }
     words.extend(["-u".to_owned(), sudo.user.clone()]);
-    words.extend(
-        sudo.flags
-            .iter()
-            .filter_map(|flag| without_prompt_flags(flag)),
-    );
+    words.extend(sudo.flags.iter().filter_map(|flag| without_prompt_flags(flag)));
     words.extend(["--", "/bin/sh", "-c"].map(str::to_owned));
     words
 }
@@ -120,16 +112,8 @@ fn without_prompt_flags(flag: &str) -> Option<String> {
 /// Joins the words to a command line that sh, bash, csh, zsh and fish all read the same way:
 /// everything except plain words is in single quotes.
 pub fn command_line(words: &[String]) -> String {
-    let quoted: Vec<String> = words
-        .iter()
-        .map(|w| {
-            if is_plain(w) {
-                w.clone()
-            } else {
-                format!("'{w}'")
-            }
-        })
-        .collect();
+    let quoted: Vec<String> =
+        words.iter().map(|w| if is_plain(w) { w.clone() } else { format!("'{w}'") }).collect();
     format!("exec {}", quoted.join(" "))
 }
 
@@ -153,10 +137,7 @@ pub fn check(connection: &Connection) -> Result<(), BadConnection> {
         for flag in escalation.program.iter().chain(&escalation.flags) {
             if !is_plain(flag) {
                 let value = runbook_host::text::escape_line(flag.as_bytes());
-                return Err(BadConnection::NotAWord {
-                    what: "become flag",
-                    value,
-                });
+                return Err(BadConnection::NotAWord { what: "become flag", value });
             }
         }
     }
@@ -172,10 +153,7 @@ fn is_user(name: &str) -> bool {
 
 /// Letters, digits, and punctuation that has no meaning in a shell or for ssh.
 pub(super) fn is_plain(word: &str) -> bool {
-    !word.is_empty()
-        && word
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-_./:@%+=,".contains(c))
+    !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:@%+=,".contains(c))
 }
 
 #[cfg(test)]
@@ -183,10 +161,7 @@ mod tests {
     use super::*;
 
     fn connection_to(address: &str) -> Connection {
-        Connection {
-            address: address.to_owned(),
-            ..Connection::default()
-        }
+        Connection { address: address.to_owned(), ..Connection::default() }
     }
 
     #[test]
@@ -194,25 +169,15 @@ mod tests {
         for name in [r"CORP\ops", r"CORP\backup$", "ops@corp.example", "jürgen"] {
             assert!(is_user(name), "{name}");
         }
-        for name in [
-            r"CORP\", r"a\\b", r"a\$", "$HOME", "a'b", "a\"b", "a b", "`id`",
-        ] {
+        for name in [r"CORP\", r"a\\b", r"a\$", "$HOME", "a'b", "a\"b", "a b", "`id`"] {
             assert!(!is_user(name), "{name}");
         }
     }
 
     #[test]
     fn rejects_options_and_commands_as_names() {
-        for address in [
-            "-oProxyCommand=id",
-            "x; rm -rf /",
-            "$(id)",
-            "a b",
-            "",
-            "a\nb",
-            "'",
-            "a\0",
-        ] {
+        for address in ["-oProxyCommand=id", "x; rm -rf /", "$(id)", "a b", "", "a\nb", "'", "a\0"]
+        {
             assert!(check(&connection_to(address)).is_err(), "{address:?}");
         }
         for address in ["10.0.0.1", "fe80::1%eth0", "e1.example", "user@bastion"] {
@@ -225,11 +190,8 @@ mod tests {
             program: Vec::new(),
         });
         assert_eq!(check(&connection), Ok(()));
-        connection.r#become = Some(Become {
-            user: "root;id".into(),
-            flags: vec![],
-            program: Vec::new(),
-        });
+        connection.r#become =
+            Some(Become { user: "root;id".into(), flags: vec![], program: Vec::new() });
         assert!(check(&connection).is_err());
     }
 
@@ -237,12 +199,7 @@ mod tests {
     fn builds_a_command_line_for_any_login_shell() {
         let mut connection = connection_to("a");
         assert_eq!(
-            command_line(&shell_command(
-                &connection,
-                ShellMode::ProgramWithInput,
-                None,
-                false
-            )),
+            command_line(&shell_command(&connection, ShellMode::ProgramWithInput, None, false)),
             r#"exec /bin/sh -c 'WHO=$(id -u); read -r n && p=$(head -c "${n}") && eval "${p}"'"#
         );
         connection.r#become = Some(Become {
@@ -251,12 +208,7 @@ mod tests {
             program: Vec::new(),
         });
         assert_eq!(
-            command_line(&shell_command(
-                &connection,
-                ShellMode::Programs,
-                Some("abc"),
-                false
-            )),
+            command_line(&shell_command(&connection, ShellMode::Programs, Some("abc"), false)),
             "exec /usr/bin/env LC_ALL=C sudo -S -p abc -u root -H -- /bin/sh -c \
              'echo abc; WHO=$(id -u); while read -r n; do p=$(head -c \"${n}\") && eval \"${p}\" </dev/null || exit; done'"
         );

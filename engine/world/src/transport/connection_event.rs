@@ -66,21 +66,13 @@ impl fmt::Display for ConnectionEvent {
             ConnectionEvent::Connected { took_ms } => {
                 write!(f, "connected in {}", duration(*took_ms))
             }
-            ConnectionEvent::Become {
-                user,
-                with_password: true,
-            } => {
+            ConnectionEvent::Become { user, with_password: true } => {
                 write!(f, "sudo to {user}, with a password")
             }
-            ConnectionEvent::Become {
-                user,
-                with_password: false,
-            } => write!(f, "sudo -n to {user}"),
-            ConnectionEvent::LongTransfer {
-                what,
-                size,
-                estimate,
-            } => write!(
+            ConnectionEvent::Become { user, with_password: false } => {
+                write!(f, "sudo -n to {user}")
+            }
+            ConnectionEvent::LongTransfer { what, size, estimate } => write!(
                 f,
                 "{what} ({}) will take about {}. To avoid a slow link, run the command on a machine near the cluster, such as its bastion.",
                 bytes(*size),
@@ -94,10 +86,7 @@ impl ConnectionEvent {
     /// None if the connection doesn't use sudo.
     pub(super) fn of_become(connection: &Connection, with_password: bool) -> Option<Self> {
         let Become { user, .. } = connection.r#become.as_ref()?;
-        Some(ConnectionEvent::Become {
-            user: user.clone(),
-            with_password,
-        })
+        Some(ConnectionEvent::Become { user: user.clone(), with_password })
     }
 }
 
@@ -146,10 +135,7 @@ mod tests {
 
     #[test]
     fn displays_events() {
-        let sudo = ConnectionEvent::Become {
-            user: "root".to_owned(),
-            with_password: true,
-        };
+        let sudo = ConnectionEvent::Become { user: "root".to_owned(), with_password: true };
         assert_eq!(sudo.to_string(), "sudo to root, with a password");
         let connected = ConnectionEvent::Connected { took_ms: 320 };
         assert_eq!(connected.to_string(), "connected in 0.3 s");

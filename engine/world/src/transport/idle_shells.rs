@@ -38,10 +38,7 @@ impl IdleShells {
         let same = others.find(|shells| connection.is_some() && shells.connection == connection);
         let own = same.unwrap_or_else(|| {
             let channels = Mutex::default();
-            let new = Arc::new(Shells {
-                connection,
-                channels,
-            });
+            let new = Arc::new(Shells { connection, channels });
             all.push(Arc::downgrade(&new));
             new
         });

@@ -178,8 +178,7 @@ impl Link {
         }
         // A run shows what it is waiting for.
         if !silent_hosts.is_running() {
-            self.settings
-                .log_connection(&self.host, || ConnectionEvent::Slow);
+            self.settings.log_connection(&self.host, || ConnectionEvent::Slow);
         }
         let attached = attaching.await;
         if let Some(error) = attached.as_ref().err().filter(|e| e.is_unreachable()) {
@@ -195,10 +194,7 @@ impl Link {
             detail: e.to_string(),
         })?;
         let session = self.session().await?;
-        if matches!(
-            timeout(Duration::from_secs(2), session.check()).await,
-            Ok(Ok(()))
-        ) {
+        if matches!(timeout(Duration::from_secs(2), session.check()).await, Ok(Ok(()))) {
             return Ok(session);
         }
         self.drop_session(&session).await;
@@ -274,10 +270,7 @@ impl Link {
                 detail: e.to_string(),
             })
         })?;
-        let prompt = match (
-            &self.connection.r#become,
-            self.settings.sudo_password(&self.host),
-        ) {
+        let prompt = match (&self.connection.r#become, self.settings.sudo_password(&self.host)) {
             (Some(_), Some(password)) => Some((self.nonce()?, password.clone())),
             _ => None,
         };
@@ -289,14 +282,11 @@ impl Link {
         );
         let is_first = !self.logged_first_shell.swap(true, Ordering::Relaxed);
         if is_first && self.is_local() {
-            self.settings
-                .log_connection(&self.host, || ConnectionEvent::Local);
+            self.settings.log_connection(&self.host, || ConnectionEvent::Local);
         }
         let opening = timeout(OPEN_LIMIT, self.spawn(&words)).await;
-        let timed_out = || HostError::Timeout {
-            host: self.host.clone(),
-            limit_s: OPEN_LIMIT.as_secs(),
-        };
+        let timed_out =
+            || HostError::Timeout { host: self.host.clone(), limit_s: OPEN_LIMIT.as_secs() };
         let mut shell = opening.map_err(|_| LinkError::NotSent(timed_out()))??;
         let sudo_event = ConnectionEvent::of_become(&self.connection, prompt.is_some());
         if let Some(event) = sudo_event.filter(|_| is_first) {
@@ -304,11 +294,8 @@ impl Link {
         }
         if let Some((nonce, password)) = &prompt {
             let answering = answer_prompt(&self.host, &mut shell, nonce, password);
-            let answering = async {
-                timeout(OPEN_LIMIT, answering)
-                    .await
-                    .map_err(|_| timed_out())?
-            };
+            let answering =
+                async { timeout(OPEN_LIMIT, answering).await.map_err(|_| timed_out())? };
             let answered = self.known.sudo_password.attempt(answering).await;
             answered.map_err(LinkError::NotSent)?;
         }
@@ -351,10 +338,7 @@ impl Link {
     ) -> Result<T, HostError> {
         self.connect().await?;
         let done = timeout(Duration::from_secs(limit_s), work).await;
-        done.map_err(|_| HostError::Timeout {
-            host: self.host.clone(),
-            limit_s,
-        })?
+        done.map_err(|_| HostError::Timeout { host: self.host.clone(), limit_s })?
     }
 
     /// Does something that may be repeated. Tries again after a lost connection, and with a terminal
@@ -366,10 +350,7 @@ impl Link {
         let had_terminal = self.known.needs_terminal.load(Ordering::Relaxed);
         match attempt().await {
             Err(HostError::Garbled { .. }) => attempt().await,
-            Err(HostError::Sudo {
-                detail: SudoFailure::NeedsTerminal,
-                ..
-            }) if !had_terminal => {
+            Err(HostError::Sudo { detail: SudoFailure::NeedsTerminal, .. }) if !had_terminal => {
                 self.known.needs_terminal.store(true, Ordering::Relaxed);
                 attempt().await
             }
@@ -388,16 +369,11 @@ impl Link {
 
     async fn spawn(&self, words: &[String]) -> Result<OpenShell, LinkError> {
         let failed = |detail: String| {
-            LinkError::NotSent(HostError::Unreachable {
-                host: self.host.clone(),
-                detail,
-            })
+            LinkError::NotSent(HostError::Unreachable { host: self.host.clone(), detail })
         };
         if let Some(launch) = &self.launcher {
             let shell = launch(words.to_vec()).await;
-            return shell
-                .map(OpenShell::from)
-                .map_err(|e| failed(e.to_string()));
+            return shell.map(OpenShell::from).map_err(|e| failed(e.to_string()));
         }
         if !self.uses_ssh() {
             return spawn_local(words).map_err(failed);
@@ -432,11 +408,7 @@ impl Link {
                 }
             };
             self.known.distance.note_round_trip(asked.elapsed());
-            let streams = (
-                child.stdin().take(),
-                child.stdout().take(),
-                child.stderr().take(),
-            );
+            let streams = (child.stdin().take(), child.stdout().take(), child.stderr().take());
             let (Some(input), Some(output), Some(errors)) = streams else {
                 return Err(failed("no pipes".to_owned()));
             };

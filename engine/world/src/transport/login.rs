@@ -59,11 +59,10 @@ impl Login<'_> {
         let _ = fs::remove_file(&files.log);
         self.answered.clear();
         let mut command = self.command();
-        self.settings
-            .log_connection(self.host, || ConnectionEvent::Starting {
-                words: self.masked_words(&command),
-                attempt: attempt + 1,
-            });
+        self.settings.log_connection(self.host, || ConnectionEvent::Starting {
+            words: self.masked_words(&command),
+            attempt: attempt + 1,
+        });
         let program = self.connection.ssh_program.as_deref().unwrap_or("ssh");
         let cannot_start = |error| HostError::Unreachable {
             host: self.host.clone(),
@@ -79,10 +78,7 @@ impl Login<'_> {
             return Ok(LoginEnd::Connected);
         }
         let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
-        Ok(LoginEnd::Failed(SshLogs::new(
-            &read(&files.log),
-            &read(&files.proxy_log),
-        )))
+        Ok(LoginEnd::Failed(SshLogs::new(&read(&files.log), &read(&files.proxy_log))))
     }
 
     /// Returns whether ssh has connected.
@@ -156,9 +152,7 @@ impl Login<'_> {
 
     async fn ask(&self, prompt: String) -> Option<SecretText> {
         let operator = self.settings.ask_operator.clone()?;
-        tokio::task::spawn_blocking(move || operator.ask(&prompt))
-            .await
-            .ok()?
+        tokio::task::spawn_blocking(move || operator.ask(&prompt)).await.ok()?
     }
 
     fn command(&self) -> Command {
@@ -171,11 +165,9 @@ impl Login<'_> {
             .arg(&self.files.log);
         let questions: &[&str] = match (self.is_interactive, self.password()) {
             (false, _) => &["BatchMode=yes"],
-            (true, None) => &[
-                "BatchMode=no",
-                "PasswordAuthentication=no",
-                "KbdInteractiveAuthentication=no",
-            ],
+            (true, None) => {
+                &["BatchMode=no", "PasswordAuthentication=no", "KbdInteractiveAuthentication=no"]
+            }
             (true, Some(_)) => &["BatchMode=no"],
         };
         let options = [
@@ -188,11 +180,7 @@ impl Login<'_> {
             // kubespray's settings ask for 100, which would hide a host that is down.
             "ConnectionAttempts=1".to_owned(),
         ];
-        for option in questions
-            .iter()
-            .copied()
-            .chain(options.iter().map(String::as_str))
-        {
+        for option in questions.iter().copied().chain(options.iter().map(String::as_str)) {
             ssh.args(["-o", option]);
         }
         if let Some(ciphers) = settings.ciphers
@@ -210,18 +198,13 @@ impl Login<'_> {
             ssh.arg("-i").arg(key);
         }
         let arguments = connection.ssh_args.iter().filter(|word| *word != "-q");
-        ssh.args(arguments.map(|word| without_quiet(word)))
-            .arg("--")
-            .arg(&connection.address);
+        ssh.args(arguments.map(|word| without_quiet(word))).arg("--").arg(&connection.address);
         if let Some(dir) = &settings.ssh_dir {
             ssh.current_dir(dir);
         }
         // In its own process group, so that Ctrl-C doesn't reach it, and its proxy command can be
         // ended with it.
-        ssh.stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .process_group(0)
-            .kill_on_drop(true);
+        ssh.stdin(Stdio::null()).stdout(Stdio::null()).process_group(0).kill_on_drop(true);
         ssh
     }
 
@@ -253,10 +236,8 @@ fn without_quiet(word: &str) -> String {
 
 /// Ends an ssh process that hasn't connected, and its proxy command.
 async fn terminate(ssh: &mut Child) {
-    if let Some(group) = ssh
-        .id()
-        .and_then(|id| i32::try_from(id).ok())
-        .and_then(rustix::process::Pid::from_raw)
+    if let Some(group) =
+        ssh.id().and_then(|id| i32::try_from(id).ok()).and_then(rustix::process::Pid::from_raw)
     {
         let _ = rustix::process::kill_process_group(group, rustix::process::Signal::TERM);
         if timeout(Duration::from_secs(2), ssh.wait()).await.is_ok() {

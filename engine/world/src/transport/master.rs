@@ -59,10 +59,7 @@ impl MasterFiles {
         ));
         // Two repositories may mean different hosts by `-F ssh.cfg node1`.
         if ssh_program.is_some() || ssh_args.iter().any(|word| word.contains("-F")) {
-            let dir = settings
-                .ssh_dir
-                .clone()
-                .or_else(|| std::env::current_dir().ok());
+            let dir = settings.ssh_dir.clone().or_else(|| std::env::current_dir().ok());
             hash.update(format!("{ssh_program:?}{dir:?}"));
         }
         let dir = &settings.control_state_dir;
@@ -84,10 +81,8 @@ pub const MAX_SOCKET_DIR_BYTES: usize = 64;
 /// Creates the directory for control sockets with mode 0700. Fails if others can access it, or if
 /// its path is too long for a socket.
 pub fn prepare_socket_dir(dir: &Path) -> Result<(), BadConnection> {
-    let error = |detail: String| BadConnection::StateDir {
-        path: dir.display().to_string(),
-        detail,
-    };
+    let error =
+        |detail: String| BadConnection::StateDir { path: dir.display().to_string(), detail };
     fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)
@@ -95,15 +90,10 @@ pub fn prepare_socket_dir(dir: &Path) -> Result<(), BadConnection> {
         .map_err(|e| error(e.to_string()))?;
     let found = fs::metadata(dir).map_err(|e| error(e.to_string()))?;
     if found.mode() & 0o077 != 0 {
-        return Err(error(format!(
-            "other users can access it (mode {:o})",
-            found.mode() & 0o777
-        )));
+        return Err(error(format!("other users can access it (mode {:o})", found.mode() & 0o777)));
     }
     if dir.as_os_str().len() > MAX_SOCKET_DIR_BYTES {
-        return Err(error(format!(
-            "its path is longer than {MAX_SOCKET_DIR_BYTES} bytes"
-        )));
+        return Err(error(format!("its path is longer than {MAX_SOCKET_DIR_BYTES} bytes")));
     }
     Ok(())
 }
@@ -115,14 +105,9 @@ pub async fn attach(
     settings: &WorldSettings,
 ) -> Result<Session, HostError> {
     let files = MasterFiles::of(settings, connection);
-    let unreachable = |detail: String| HostError::Unreachable {
-        host: host.clone(),
-        detail,
-    };
+    let unreachable = |detail: String| HostError::Unreachable { host: host.clone(), detail };
     prepare_socket_dir(&settings.control_state_dir).map_err(|e| unreachable(e.to_string()))?;
-    let reused = || ConnectionEvent::Reused {
-        socket: files.socket.display().to_string(),
-    };
+    let reused = || ConnectionEvent::Reused { socket: files.socket.display().to_string() };
     if let Some(session) = connect_to_master(&files.socket).await {
         settings.log_connection(host, reused);
         return Ok(session);
@@ -157,11 +142,7 @@ async fn connect_to_master(socket: &Path) -> Option<Session> {
     // `resume_mux` rather than `new_native_mux`, so that dropping the session doesn't end the
     // master.
     let session = Session::resume_mux(socket.into(), None);
-    matches!(
-        timeout(Duration::from_secs(2), session.check()).await,
-        Ok(Ok(()))
-    )
-    .then_some(session)
+    matches!(timeout(Duration::from_secs(2), session.check()).await, Ok(Ok(()))).then_some(session)
 }
 
 async fn start_master(
@@ -244,10 +225,8 @@ fn explain(
 /// together don't come back together. It is at least half of that, or all retries could end at once.
 fn backoff(attempt: u32) -> Duration {
     let limit_ms = 100_u64 << attempt.min(4);
-    let random = crate::frame::nonce()
-        .ok()
-        .and_then(|n| u64::from_str_radix(&n[..8], 16).ok())
-        .unwrap_or(0);
+    let random =
+        crate::frame::nonce().ok().and_then(|n| u64::from_str_radix(&n[..8], 16).ok()).unwrap_or(0);
     Duration::from_millis(limit_ms - random % (limit_ms / 2))
 }
 
@@ -290,11 +269,8 @@ fn known_fingerprint(file: &str, line: usize) -> Option<String> {
         .stderr(Stdio::null())
         .spawn()
         .ok()?;
-    std::io::Write::write_all(
-        &mut keygen.stdin.take()?,
-        format!("{kind} {key}\n").as_bytes(),
-    )
-    .ok()?;
+    std::io::Write::write_all(&mut keygen.stdin.take()?, format!("{kind} {key}\n").as_bytes())
+        .ok()?;
     let out = keygen.wait_with_output().ok()?;
     String::from_utf8_lossy(&out.stdout)
         .split_whitespace()

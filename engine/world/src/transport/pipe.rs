@@ -54,9 +54,7 @@ impl Link {
         let nonce = crate::frame::nonce().map_err(|e| PipeError::Failed(e.to_string()))?;
         let port = port.to_string();
         let shell = ["/usr/bin/env", "LC_ALL=C", "bash", "--norc", "-c"];
-        let words = shell
-            .into_iter()
-            .chain([PROGRAM, "bash", address, &port, &nonce]);
+        let words = shell.into_iter().chain([PROGRAM, "bash", address, &port, &nonce]);
         let words: Vec<_> = words.map(str::to_owned).collect();
         Pipe::open(self.command(&words).await, &nonce).await
     }

@@ -56,11 +56,7 @@ impl SilentHosts {
     }
 
     pub(crate) fn add(&self, host: &HostName, error: HostError) {
-        let silence = Silence {
-            since: Instant::now(),
-            error,
-            of_member: None,
-        };
+        let silence = Silence { since: Instant::now(), error, of_member: None };
         self.state().hosts.insert(host.clone(), silence);
     }
 

@@ -51,20 +51,13 @@ impl SshLogs {
         if self.has_quiet_proxy && proxy_failed(&all) {
             let detail =
                 "its proxy command ended without a message; without `-q`, it says why".to_owned();
-            return SshFailure::Final(HostError::Unreachable {
-                host: host.clone(),
-                detail,
-            });
+            return SshFailure::Final(HostError::Unreachable { host: host.clone(), detail });
         }
         if let Some(error) = classify_proxy(host, &all, known_fingerprint) {
             return SshFailure::Final(error);
         }
         // ssh complains about its arguments before it opens its log.
-        let log = if self.own.is_empty() {
-            &self.proxy
-        } else {
-            &self.own
-        };
+        let log = if self.own.is_empty() { &self.proxy } else { &self.own };
         let has_timed_out = log.contains("Connection timed out")
             || log.contains("timed out during banner exchange");
         match classify(host, user, log, known_fingerprint) {
@@ -140,19 +133,12 @@ fn classify(
             detail,
         });
     }
-    let reset = [
-        "connection reset by",
-        "connection closed by",
-        "closed by remote host",
-        "broken pipe",
-    ];
+    let reset =
+        ["connection reset by", "connection closed by", "closed by remote host", "broken pipe"];
     if lower.contains("kex_exchange_identification") && reset.iter().any(|r| lower.contains(r)) {
         return SshFailure::Dropped;
     }
-    SshFailure::Final(HostError::Unreachable {
-        host: host.clone(),
-        detail,
-    })
+    SshFailure::Final(HostError::Unreachable { host: host.clone(), detail })
 }
 
 /// Whether the connection ended in a jump host or a proxy command. ssh has no address for those.
@@ -188,9 +174,7 @@ fn classify_proxy(
     // As in `ops@bastion: Permission denied (publickey).`
     let user = own.iter().find_map(|line| {
         let (login, _) = line.split_once(": Permission denied")?;
-        Some(runbook_host::text::escape_line(
-            login.rsplit_once('@')?.0.as_bytes(),
-        ))
+        Some(runbook_host::text::escape_line(login.rsplit_once('@')?.0.as_bytes()))
     });
     let user = user.as_deref().unwrap_or("the ssh configuration's user");
     let SshFailure::Final(mut error) = classify(host, user, &own.join("\n"), known_fingerprint)
@@ -208,11 +192,8 @@ fn classify_proxy(
 
 /// ssh's last lines, without its banners.
 fn last_lines(log: &str) -> String {
-    let lines: Vec<&str> = log
-        .lines()
-        .map(str::trim)
-        .filter(|l| !l.is_empty() && !l.starts_with('@'))
-        .collect();
+    let lines: Vec<&str> =
+        log.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('@')).collect();
     let text = lines[lines.len().saturating_sub(3)..].join("; ");
     if text.is_empty() {
         "ssh exited without an error message".to_owned()
@@ -249,9 +230,7 @@ mod tests {
     use super::*;
 
     fn failure(log: &str) -> SshFailure {
-        classify(&HostName::new("e1"), "ops", log, |_, _| {
-            Some("SHA256:old".to_owned())
-        })
+        classify(&HostName::new("e1"), "ops", log, |_, _| Some("SHA256:old".to_owned()))
     }
 
     #[test]
@@ -294,10 +273,7 @@ mod tests {
             "",
         ] {
             assert!(
-                matches!(
-                    failure(log),
-                    SshFailure::Final(HostError::Unreachable { .. })
-                ),
+                matches!(failure(log), SshFailure::Final(HostError::Unreachable { .. })),
                 "{log}"
             );
         }
@@ -331,16 +307,10 @@ mod tests {
         let failure = |own: &str, proxy| {
             SshLogs::new(own, proxy).classify(&HostName::new("e1"), "ops", |_, _| None)
         };
-        assert!(matches!(
-            failure(&log("ssh -q -W e1:22 jump"), ""),
-            SshFailure::Final(_)
-        ));
+        assert!(matches!(failure(&log("ssh -q -W e1:22 jump"), ""), SshFailure::Final(_)));
         assert_eq!(failure(&log("nc e1 22"), ""), SshFailure::Dropped);
         let logged_in = "Authenticated to jump ([::1]:22) using \"publickey\".\n";
-        assert_eq!(
-            failure(&log("ssh -v -W e1:22 jump"), logged_in),
-            SshFailure::Dropped
-        );
+        assert_eq!(failure(&log("ssh -v -W e1:22 jump"), logged_in), SshFailure::Dropped);
     }
 
     #[test]

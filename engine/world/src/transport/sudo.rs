@@ -41,17 +41,14 @@ pub async fn answer_prompt(
         if output.ends_with(marker.as_bytes()) {
             return Ok(());
         }
-        let prompts = errors
-            .windows(nonce.len())
-            .filter(|w| *w == nonce.as_bytes());
+        let prompts = errors.windows(nonce.len()).filter(|w| *w == nonce.as_bytes());
         match (prompts.count(), answered) {
             (0, _) | (1, true) => {}
             (1, false) => {
                 answered = true;
                 let line = format!("{}\n", password.expose());
                 let sent = shell.input.write_all(line.as_bytes()).await;
-                sent.and(shell.input.flush().await)
-                    .map_err(|_| failed(&errors))?;
+                sent.and(shell.input.flush().await).map_err(|_| failed(&errors))?;
             }
             _ => {
                 return Err(HostError::Sudo {
@@ -80,10 +77,7 @@ pub fn sudo_error(host: &HostName, errors: &str) -> Option<HostError> {
         "interactive authentication is required",
     ];
     if needs_terminal(errors) {
-        return Some(HostError::Sudo {
-            host: host.clone(),
-            detail: SudoFailure::NeedsTerminal,
-        });
+        return Some(HostError::Sudo { host: host.clone(), detail: SudoFailure::NeedsTerminal });
     }
     let last = errors.lines().rev().find(|l| l.contains("sudo"))?;
     if password_needed.iter().any(|text| errors.contains(text)) {
@@ -107,11 +101,8 @@ pub fn sudo_error(host: &HostName, errors: &str) -> Option<HostError> {
         "invalid option",
         "unrecognized option",
     ];
-    refused
-        .iter()
-        .any(|r| errors.contains(r))
-        .then(|| HostError::Sudo {
-            host: host.clone(),
-            detail: SudoFailure::Other(runbook_host::text::truncate(last.trim(), 400)),
-        })
+    refused.iter().any(|r| errors.contains(r)).then(|| HostError::Sudo {
+        host: host.clone(),
+        detail: SudoFailure::Other(runbook_host::text::truncate(last.trim(), 400)),
+    })
 }

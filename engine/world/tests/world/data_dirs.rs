@@ -22,17 +22,12 @@ fn tool(name: &str) -> String {
 
 /// Unpacks a real snapshot into the lab's directory.
 fn snapshot(lab: &Lab) -> String {
-    let fixture = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../tests/fixtures/snapshots/3.4.23/plain.db.gz"
-    );
+    let fixture =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/snapshots/3.4.23/plain.db.gz");
     let path = lab.path("snapshot.db");
     let out = std::fs::File::create(&path).unwrap();
-    let unpacked = Command::new("gzip")
-        .args(["-dc", fixture])
-        .stdout(Stdio::from(out))
-        .status()
-        .unwrap();
+    let unpacked =
+        Command::new("gzip").args(["-dc", fixture]).stdout(Stdio::from(out)).status().unwrap();
     assert!(unpacked.success());
     path
 }
@@ -79,10 +74,7 @@ fn trial(lab: &Lab, scratch: &str) -> Action {
 }
 
 fn archive(dir: &str, aside: &str) -> Action {
-    Action::ArchiveDataDir {
-        data_dir: dir.into(),
-        aside: aside.into(),
-    }
+    Action::ArchiveDataDir { data_dir: dir.into(), aside: aside.into() }
 }
 
 fn reinstate(dir: &str) -> Action {
@@ -94,10 +86,7 @@ fn reinstate(dir: &str) -> Action {
 }
 
 fn step(step: usize, actions: Vec<Action>) -> Order {
-    Order {
-        step,
-        ..order("r1", actions)
-    }
+    Order { step, ..order("r1", actions) }
 }
 
 async fn probe(lab: &Lab, dir: &str) -> HostFacts {
@@ -116,20 +105,12 @@ async fn a_trial_restore_leaves_nothing() {
     let lab = Lab::local().locked("r1").await;
     let scratch = lab.path("etcd.trial-r1");
     snapshot(&lab);
-    assert_eq!(
-        lab.apply(step(1, vec![trial(&lab, &scratch)]))
-            .await
-            .unwrap(),
-        [done(false)]
-    );
+    assert_eq!(lab.apply(step(1, vec![trial(&lab, &scratch)])).await.unwrap(), [done(false)]);
     assert!(!Path::new(&scratch).exists());
     let mut bytes = std::fs::read(lab.path("snapshot.db")).unwrap();
     bytes[5000] ^= 1;
     std::fs::write(lab.path("snapshot.db"), bytes).unwrap();
-    let outcomes = lab
-        .apply(step(2, vec![trial(&lab, &scratch)]))
-        .await
-        .unwrap();
+    let outcomes = lab.apply(step(2, vec![trial(&lab, &scratch)])).await.unwrap();
     let (_, reason, output) = failed(&outcomes[0]);
     assert!(
         reason.contains("cannot be restored on this host") && output.contains("sha256"),
@@ -137,15 +118,8 @@ async fn a_trial_restore_leaves_nothing() {
     );
     assert!(!Path::new(&scratch).exists());
     std::fs::create_dir(&scratch).unwrap();
-    let outcomes = lab
-        .apply(step(3, vec![trial(&lab, &scratch)]))
-        .await
-        .unwrap();
-    assert!(
-        failed(&outcomes[0])
-            .1
-            .contains("was not created by a trial")
-    );
+    let outcomes = lab.apply(step(3, vec![trial(&lab, &scratch)])).await.unwrap();
+    assert!(failed(&outcomes[0]).1.contains("was not created by a trial"));
 }
 
 /// Works with a directory, and with a link to one (which can't be renamed, like a mount point).
@@ -162,10 +136,7 @@ async fn a_trial_checks_the_hash_of_a_large_snapshot_beside_the_tool() {
     bytes.extend(hash);
 
     let (wrapper, calls) = (lab.path("etcdctl"), lab.path("calls"));
-    let script = format!(
-        "#!/bin/sh\necho \"$*\" >>{calls}\nexec {} \"$@\"\n",
-        tool("etcdctl")
-    );
+    let script = format!("#!/bin/sh\necho \"$*\" >>{calls}\nexec {} \"$@\"\n", tool("etcdctl"));
     std::fs::write(&wrapper, script).unwrap();
     std::fs::set_permissions(&wrapper, Permissions::from_mode(0o755)).unwrap();
     let mut action = trial(&lab, &lab.path("etcd.trial-r1"));
@@ -205,23 +176,14 @@ async fn archives_restores_and_reinstates_data() {
         let old = || Path::new(&format!("{dir}/member/old")).exists();
         let aside = format!("{dir}.r1");
 
-        let outcomes = lab
-            .apply(step(1, vec![restore(&lab, &dir, "r1")]))
-            .await
-            .unwrap();
-        assert!(
-            failed(&outcomes[0]).1.contains("is not empty"),
-            "{outcomes:?}"
-        );
+        let outcomes = lab.apply(step(1, vec![restore(&lab, &dir, "r1")])).await.unwrap();
+        assert!(failed(&outcomes[0]).1.contains("is not empty"), "{outcomes:?}");
         assert!(old());
 
         assert_eq!(
-            lab.apply(step(
-                2,
-                vec![archive(&dir, &aside), restore(&lab, &dir, "r1")]
-            ))
-            .await
-            .unwrap(),
+            lab.apply(step(2, vec![archive(&dir, &aside), restore(&lab, &dir, "r1")]))
+                .await
+                .unwrap(),
             [done(true), done(true)]
         );
         let facts = probe(&lab, &dir).await;
@@ -240,22 +202,12 @@ async fn archives_restores_and_reinstates_data() {
         );
 
         check_second_restore(&lab, &dir).await;
-        assert_eq!(
-            lab.apply(step(4, vec![reinstate(&dir)])).await.unwrap(),
-            [done(true)]
-        );
+        assert_eq!(lab.apply(step(4, vec![reinstate(&dir)])).await.unwrap(), [done(true)]);
         assert!(old(), "linked: {linked}");
         let facts = probe(&lab, &dir).await;
         assert_eq!(facts.data_dirs[&dir].origin, None);
-        assert_eq!(
-            facts.data_dirs[&dir].aside.len(),
-            1,
-            "the failed run's data is kept"
-        );
-        assert_eq!(
-            lab.apply(step(5, vec![reinstate(&dir)])).await.unwrap(),
-            [done(false)]
-        );
+        assert_eq!(facts.data_dirs[&dir].aside.len(), 1, "the failed run's data is kept");
+        assert_eq!(lab.apply(step(5, vec![reinstate(&dir)])).await.unwrap(), [done(false)]);
     }
 }
 
@@ -272,9 +224,7 @@ async fn restores_the_log_to_its_own_directory() {
             std::os::unix::fs::symlink(lab.path("disk"), &log).unwrap();
         }
         let mut with_log = restore(&lab, &dir, "r1");
-        let Action::RestoreDataDir { wal_dir, .. } = &mut with_log else {
-            unreachable!()
-        };
+        let Action::RestoreDataDir { wal_dir, .. } = &mut with_log else { unreachable!() };
         *wal_dir = Some(log.clone());
         let restored = lab.apply(step(1, vec![with_log.clone()])).await;
         assert_eq!(restored.unwrap(), [done(true)], "{name}");
@@ -300,19 +250,10 @@ async fn restores_the_log_to_its_own_directory() {
 }
 
 async fn check_second_restore(lab: &Lab, dir: &str) {
-    let again = Order {
-        attempt: 2,
-        ..step(2, vec![restore(lab, dir, "r1")])
-    };
+    let again = Order { attempt: 2, ..step(2, vec![restore(lab, dir, "r1")]) };
     assert_eq!(lab.apply(again).await.unwrap(), [done(false)]);
-    let outcomes = lab
-        .apply(step(3, vec![restore(lab, dir, "r2")]))
-        .await
-        .unwrap();
-    assert!(
-        failed(&outcomes[0]).1.contains("is not empty"),
-        "{outcomes:?}"
-    );
+    let outcomes = lab.apply(step(3, vec![restore(lab, dir, "r2")])).await.unwrap();
+    assert!(failed(&outcomes[0]).1.contains("is not empty"), "{outcomes:?}");
 }
 
 #[runbook_test::needs(server, etcd_3_4)]
@@ -339,23 +280,14 @@ async fn f36_refuses_protected_directories() {
         "//var//lib//",
     ];
     for (at, dir) in bad.into_iter().enumerate() {
-        let outcomes = lab
-            .apply(step(at, vec![archive(dir, &lab.path("aside"))]))
-            .await
-            .unwrap();
+        let outcomes = lab.apply(step(at, vec![archive(dir, &lab.path("aside"))])).await.unwrap();
         let (_, reason, _) = failed(&outcomes[0]);
         assert!(
             reason.contains("no run may touch") || reason.contains("home directory"),
             "{dir}: {reason}"
         );
-        let outcomes = lab
-            .apply(step(100 + at, vec![trial(&lab, dir)]))
-            .await
-            .unwrap();
-        assert!(
-            matches!(outcomes[..], [Outcome::Failed { .. }]),
-            "{dir}: {outcomes:?}"
-        );
+        let outcomes = lab.apply(step(100 + at, vec![trial(&lab, dir)])).await.unwrap();
+        assert!(matches!(outcomes[..], [Outcome::Failed { .. }]), "{dir}: {outcomes:?}");
     }
 }
 
@@ -419,29 +351,15 @@ fn service_request(lab: &Lab) -> ProbeRequest {
 async fn reports_versions_and_abilities_of_tools() {
     let lab = Lab::local();
     for _ in 0..2 {
-        let facts = lab
-            .world
-            .probe(&lab.host, &service_request(&lab))
-            .await
-            .unwrap();
+        let facts = lab.world.probe(&lab.host, &service_request(&lab)).await.unwrap();
         let tools: Vec<_> = facts
             .tools
             .iter()
-            .map(|t| {
-                (
-                    t.name.as_str(),
-                    t.version.as_str(),
-                    t.can_restore,
-                    t.restore_bump,
-                )
-            })
+            .map(|t| (t.name.as_str(), t.version.as_str(), t.can_restore, t.restore_bump))
             .collect();
         assert_eq!(
             tools[..2],
-            [
-                ("etcd", "3.4.23", false, false),
-                ("etcdctl", "3.4.23", true, false)
-            ]
+            [("etcd", "3.4.23", false, false), ("etcdctl", "3.4.23", true, false)]
         );
     }
 }
@@ -463,11 +381,7 @@ async fn remembers_tools_until_their_files_change() {
     };
     install("3.5.1");
     lab.update_settings(|settings| settings.tools_file = Some(file.clone().into()));
-    let request = ProbeRequest {
-        tools: true,
-        bin_dirs: vec![dir],
-        ..ProbeRequest::default()
-    };
+    let request = ProbeRequest { tools: true, bin_dirs: vec![dir], ..ProbeRequest::default() };
     let found = async |lab: &Lab| {
         let facts = lab.world.probe(&lab.host, &request).await.unwrap();
         let tool = facts.tools.into_iter().find(|t| t.name == "etcd").unwrap();
@@ -476,10 +390,9 @@ async fn remembers_tools_until_their_files_change() {
     assert_eq!(found(&lab).await, ("3.5.1".to_owned(), tool.clone()));
     lab.update_settings(|_| ());
     let text = std::fs::read_to_string(&file).unwrap();
-    let altered = text.replace("\"3.5.1\"", "\"remembered\"").replace(
-        &format!("\"path\":\"{tool}\""),
-        "\"path\":\"/elsewhere/etcd\"",
-    );
+    let altered = text
+        .replace("\"3.5.1\"", "\"remembered\"")
+        .replace(&format!("\"path\":\"{tool}\""), "\"path\":\"/elsewhere/etcd\"");
     assert!(altered.contains("/elsewhere/etcd"));
     std::fs::write(&file, altered).unwrap();
     lab.update_settings(|_| ());
@@ -506,11 +419,8 @@ async fn runs_a_skipped_tool_when_it_is_needed() {
         crate::binary::write_binary(format!("{dir}/{tool}"), &command);
     }
     lab.update_settings(|settings| settings.tools_file = Some(file.into()));
-    let request = ProbeRequest {
-        tools: true,
-        bin_dirs: vec![dir.clone()],
-        ..ProbeRequest::default()
-    };
+    let request =
+        ProbeRequest { tools: true, bin_dirs: vec![dir.clone()], ..ProbeRequest::default() };
     let restores = async |lab: &Lab| {
         let facts = lab.world.probe(&lab.host, &request).await.unwrap();
         let able = facts.tools.into_iter().filter(|t| t.can_restore);
@@ -566,29 +476,16 @@ async fn ignores_members_that_are_exiting() {
 async fn starts_and_stops_a_service_without_systemd() {
     let lab = Lab::local().locked("r1").await;
     let (address, dir) = (etcd::unique_address(), lab.path("a dir"));
-    let MemberActions {
-        write_settings,
-        start,
-        stop,
-    } = member(&lab, &address, &dir);
+    let MemberActions { write_settings, start, stop } = member(&lab, &address, &dir);
     assert_eq!(
-        lab.apply(step(1, vec![write_settings, start.clone()]))
-            .await
-            .unwrap(),
+        lab.apply(step(1, vec![write_settings, start.clone()])).await.unwrap(),
         [done(true), done(true)]
     );
     let request = service_request(&lab);
     let facts = lab.world.probe(&lab.host, &request).await.unwrap();
     let service = &facts.services["e1"];
-    assert!(
-        service.exists && service.is_running() && service.pid > 0,
-        "{service:?}"
-    );
-    let process = facts
-        .etcd_processes
-        .iter()
-        .find(|p| p.pid == service.pid)
-        .unwrap();
+    assert!(service.exists && service.is_running() && service.pid > 0, "{service:?}");
+    let process = facts.etcd_processes.iter().find(|p| p.pid == service.pid).unwrap();
     assert_eq!(process.data_dir.as_deref(), Some(dir.as_str()));
     let environ = std::fs::read(format!("/proc/{}/environ", service.pid)).unwrap();
     // Of its environment, only etcd's settings are kept.
@@ -596,35 +493,18 @@ async fn starts_and_stops_a_service_without_systemd() {
     assert_eq!(settings.get("data-dir"), Some(dir.as_str()));
     assert!(settings.get("listen-peer-urls").is_some(), "{settings:?}");
     assert_eq!(settings.get("unused"), None);
-    let expected = format!(
-        "UNUSED=$(touch {0}) \\ \"q\" $(touch {0})\0",
-        lab.path("canary")
-    );
+    let expected = format!("UNUSED=$(touch {0}) \\ \"q\" $(touch {0})\0", lab.path("canary"));
     assert!(
         String::from_utf8_lossy(&environ).contains(&expected),
         "{}",
         String::from_utf8_lossy(&environ)
     );
     assert!(!Path::new(&lab.path("canary")).exists());
+    assert_eq!(lab.apply(step(2, vec![start])).await.unwrap(), [done(false)]);
+    let outcomes = lab.apply(step(3, vec![archive(&dir, &lab.path("aside"))])).await.unwrap();
+    assert!(failed(&outcomes[0]).1.contains("still uses"), "{outcomes:?}");
     assert_eq!(
-        lab.apply(step(2, vec![start])).await.unwrap(),
-        [done(false)]
-    );
-    let outcomes = lab
-        .apply(step(3, vec![archive(&dir, &lab.path("aside"))]))
-        .await
-        .unwrap();
-    assert!(
-        failed(&outcomes[0]).1.contains("still uses"),
-        "{outcomes:?}"
-    );
-    assert_eq!(
-        lab.apply(step(
-            4,
-            vec![stop.clone(), archive(&dir, &lab.path("aside"))]
-        ))
-        .await
-        .unwrap(),
+        lab.apply(step(4, vec![stop.clone(), archive(&dir, &lab.path("aside"))])).await.unwrap(),
         [done(true), done(true)]
     );
     let facts = lab.world.probe(&lab.host, &request).await.unwrap();
@@ -652,10 +532,7 @@ async fn reports_the_log_of_a_service_that_exits() {
     let lab = Lab::local().locked("r1").await;
     let start = member(&lab, "127.0.0.1", &lab.path("d")).start;
     // Other tests see this process, and take the default data directory for a misread one.
-    let settings = format!(
-        "ETCD_DATA_DIR={}\nETCD_LISTEN_CLIENT_URLS=nonsense\n",
-        lab.path("d")
-    );
+    let settings = format!("ETCD_DATA_DIR={}\nETCD_LISTEN_CLIENT_URLS=nonsense\n", lab.path("d"));
     std::fs::write(lab.path("etcd.conf"), settings).unwrap();
     let outcomes = lab.apply(step(1, vec![start])).await.unwrap();
     let (_, reason, output) = failed(&outcomes[0]);

@@ -72,10 +72,7 @@ const REFUSED: [&str; 13] = [
 /// Serves the certificates that a script makes. Returns whether `etcdctl` gets an answer, and what
 /// we get.
 async fn ask(script: &str, flags: &[&str]) -> (bool, MemberProbe) {
-    let mut cluster = TestCluster::prepare(&ClusterOptions {
-        flags,
-        ..ClusterOptions::default()
-    });
+    let mut cluster = TestCluster::prepare(&ClusterOptions { flags, ..ClusterOptions::default() });
     let spec = cluster.specs().remove(0);
     let pki = cluster.pki();
     std::fs::create_dir_all(pki.join("e1")).unwrap();
@@ -90,11 +87,7 @@ async fn ask(script: &str, flags: &[&str]) -> (bool, MemberProbe) {
     cluster.start_member(0, "new");
     cluster.wait_healthy();
     let credentials = Credentials::load(&spec, &CredentialFiles::default()).unwrap();
-    let query = MemberQuery {
-        hash_at: None,
-        hash_up_to: None,
-        timeout_ms: 30_000,
-    };
+    let query = MemberQuery { hash_at: None, hash_up_to: None, timeout_ms: 30_000 };
     let routes = Routes::new(NoForward);
     let ours = member_probe(&routes, &spec, &Arc::new(credentials), query).await;
     // etcdctl tries again until its time is over, so it gets little time if it's likely to fail.

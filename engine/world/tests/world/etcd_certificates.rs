@@ -41,11 +41,7 @@ async fn probe_error_with(
     spec: &MemberSpec,
     credentials: &Arc<Credentials>,
 ) -> (SilentCause, String) {
-    let query = MemberQuery {
-        hash_at: None,
-        hash_up_to: None,
-        timeout_ms: 5000,
-    };
+    let query = MemberQuery { hash_at: None, hash_up_to: None, timeout_ms: 5000 };
     match member_probe(&Routes::new(NoForward), spec, credentials, query).await {
         MemberProbe::Silent { cause, detail } => (
             cause,
@@ -80,11 +76,7 @@ fn issue(
         extra_sans: Vec::new(),
         inherits: false,
     };
-    fs::write(
-        &pair.cert,
-        authority.issue(&leaf, &key, VALID_DAYS, start).unwrap(),
-    )
-    .unwrap();
+    fs::write(&pair.cert, authority.issue(&leaf, &key, VALID_DAYS, start).unwrap()).unwrap();
     fs::write(&pair.key, key.pem()).unwrap();
 }
 
@@ -97,10 +89,8 @@ fn rfc3339(seconds: i64) -> String {
 #[tokio::test]
 async fn explains_invalid_server_certificates() {
     for version in versions() {
-        let cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         let spec = cluster.specs().remove(0);
         let server = Layout::new(cluster.pki()).server("e1");
         let ca = authority(&cluster);
@@ -108,31 +98,19 @@ async fn explains_invalid_server_certificates() {
         let sans = [spec.address.as_str(), "localhost", "127.0.0.1"];
 
         issue(&server, &ca, Server, &sans, at - 20 * DAY);
-        let expired = format!(
-            "the certificate of `MEMBER` expired on {}",
-            rfc3339(at - 10 * DAY)
-        );
-        assert_eq!(
-            probe_error(&spec).await,
-            (SilentCause::CertificateExpired, expired)
-        );
+        let expired = format!("the certificate of `MEMBER` expired on {}", rfc3339(at - 10 * DAY));
+        assert_eq!(probe_error(&spec).await, (SilentCause::CertificateExpired, expired));
 
         issue(&server, &ca, Server, &sans, at + 20 * DAY);
         let early = format!(
             "the certificate of `MEMBER` is not valid before {}",
             rfc3339(at + 20 * DAY - 300)
         );
-        assert_eq!(
-            probe_error(&spec).await,
-            (SilentCause::CertificateUntrusted, early)
-        );
+        assert_eq!(probe_error(&spec).await, (SilentCause::CertificateUntrusted, early));
 
         issue(&server, &ca, Server, &["e9.example", "198.18.0.9"], at);
         let named = "the certificate of `MEMBER` is not valid for `ADDRESS`: it names `e9.example`, `198.18.0.9`";
-        assert_eq!(
-            probe_error(&spec).await,
-            (SilentCause::CertificateUntrusted, named.to_owned())
-        );
+        assert_eq!(probe_error(&spec).await, (SilentCause::CertificateUntrusted, named.to_owned()));
 
         let other =
             CertificateAuthority::create("other", PrivateKey::generate().unwrap(), at).unwrap();
@@ -145,17 +123,12 @@ async fn explains_invalid_server_certificates() {
 
         issue(&server, &ca, Client, &sans, at);
         let usage = "the certificate of `MEMBER` does not allow serverAuth";
-        assert_eq!(
-            probe_error(&spec).await,
-            (SilentCause::CertificateUntrusted, usage.to_owned())
-        );
+        assert_eq!(probe_error(&spec).await, (SilentCause::CertificateUntrusted, usage.to_owned()));
 
         issue(&server, &ca, Server, &sans, at);
         let limit = Duration::from_secs(5);
-        let connected = Routes::new(NoForward)
-            .connect(&spec, &credentials(&spec), limit)
-            .await
-            .unwrap();
+        let connected =
+            Routes::new(NoForward).connect(&spec, &credentials(&spec), limit).await.unwrap();
         assert_eq!(connected.certificate().unwrap().not_after, at + 10 * DAY);
     }
 }
@@ -164,56 +137,37 @@ async fn explains_invalid_server_certificates() {
 #[tokio::test]
 async fn explains_rejected_client_certificates() {
     for version in versions() {
-        let cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         let spec = cluster.specs().remove(0);
         let client = Layout::new(cluster.pki()).client();
         let ca = authority(&cluster);
         let at = now();
 
         issue(&client, &ca, Client, &[], at - 20 * DAY);
-        let expired = format!(
-            "`MEMBER` rejects `client.crt`, which expired on {}",
-            rfc3339(at - 10 * DAY)
-        );
-        assert_eq!(
-            probe_error(&spec).await,
-            (SilentCause::CertificateExpired, expired)
-        );
+        let expired =
+            format!("`MEMBER` rejects `client.crt`, which expired on {}", rfc3339(at - 10 * DAY));
+        assert_eq!(probe_error(&spec).await, (SilentCause::CertificateExpired, expired));
 
         issue(&client, &ca, Client, &[], at + 20 * DAY);
         let early = format!(
             "`MEMBER` rejects `client.crt`, which is not valid before {}",
             rfc3339(at + 20 * DAY - 300)
         );
-        assert_eq!(
-            probe_error(&spec).await,
-            (SilentCause::CertificateRefused, early)
-        );
+        assert_eq!(probe_error(&spec).await, (SilentCause::CertificateRefused, early));
 
         let other =
             CertificateAuthority::create("other", PrivateKey::generate().unwrap(), at).unwrap();
         issue(&client, &other, Client, &[], at);
         let foreign = "`MEMBER` rejects `client.crt`, which was not issued by the CA `O=runbook, CN=test etcd CA`: its issuer is `O=runbook, CN=other etcd CA`";
-        assert_eq!(
-            probe_error(&spec).await,
-            (SilentCause::CertificateRefused, foreign.to_owned())
-        );
+        assert_eq!(probe_error(&spec).await, (SilentCause::CertificateRefused, foreign.to_owned()));
 
         fs::remove_file(&client.key).unwrap();
         let half = Credentials::load(&spec, &CredentialFiles::default()).unwrap_err();
-        assert!(
-            matches!(half, CredentialsError::Incomplete { .. }),
-            "{half}"
-        );
+        assert!(matches!(half, CredentialsError::Incomplete { .. }), "{half}");
         fs::remove_file(&client.cert).unwrap();
         let none = "`MEMBER` requires a client certificate, but none is configured";
-        assert_eq!(
-            probe_error(&spec).await,
-            (SilentCause::NoCertificate, none.to_owned())
-        );
+        assert_eq!(probe_error(&spec).await, (SilentCause::NoCertificate, none.to_owned()));
     }
 }
 
@@ -229,10 +183,8 @@ async fn explains_a_member_with_another_ca() {
     let other = CertificateAuthority::create("other", PrivateKey::generate().unwrap(), at).unwrap();
     let old = fs::read_to_string(&server_ca).unwrap();
     fs::write(&both, format!("{old}{}", other.pem())).unwrap();
-    let own = Pair {
-        cert: cluster.dir.path().join("own.crt"),
-        key: cluster.dir.path().join("own.key"),
-    };
+    let own =
+        Pair { cert: cluster.dir.path().join("own.crt"), key: cluster.dir.path().join("own.key") };
     issue(&own, &other, Client, &[], at);
     let files = CredentialFiles {
         cacert: Some(both),
@@ -265,21 +217,12 @@ async fn checks_certificates_locally() {
     credentials(&spec).check(at).unwrap();
     assert_eq!(credentials(&spec).client_not_after(), Some(at + 30 * DAY));
     let ended = rfc3339(at + 30 * DAY);
-    assert_eq!(
-        said(at + 31 * DAY),
-        format!("`client.crt` expired on {ended}")
-    );
+    assert_eq!(said(at + 31 * DAY), format!("`client.crt` expired on {ended}"));
     let begins = rfc3339(at - 300);
-    assert_eq!(
-        said(at - DAY),
-        format!("`ca.crt` is not valid before {begins}")
-    );
+    assert_eq!(said(at - DAY), format!("`ca.crt` is not valid before {begins}"));
     fs::remove_file(cluster.pki().join("ca.crt")).unwrap();
     let gone = Credentials::load(&spec, &CredentialFiles::default()).unwrap_err();
-    assert!(
-        gone.to_string()
-            .ends_with("ca.crt`: No such file or directory (os error 2)")
-    );
+    assert!(gone.to_string().ends_with("ca.crt`: No such file or directory (os error 2)"));
     assert!(gone.help().contains("pki_dir"));
 }
 
@@ -289,21 +232,15 @@ async fn checks_certificates_locally() {
 #[tokio::test]
 async fn works_with_authentication() {
     for version in versions() {
-        let cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         cluster.etcdctl(0, &["user", "add", "root:secret"]);
         cluster.etcdctl(0, &["role", "add", "root"]);
         cluster.etcdctl(0, &["user", "grant-role", "root", "root"]);
         cluster.etcdctl(0, &["auth", "enable"]);
         let spec = cluster.specs().remove(0);
         let routes = Routes::new(NoForward);
-        let query = MemberQuery {
-            hash_at: Some(0),
-            hash_up_to: None,
-            timeout_ms: 5000,
-        };
+        let query = MemberQuery { hash_at: Some(0), hash_up_to: None, timeout_ms: 5000 };
         let MemberProbe::Serving(status) =
             member_probe(&routes, &spec, &credentials(&spec), query).await
         else {
@@ -345,10 +282,8 @@ async fn works_with_authentication() {
 #[tokio::test]
 async fn reports_missing_permissions() {
     for version in versions() {
-        let cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         cluster.etcdctl(0, &["user", "add", "root:secret"]);
         cluster.etcdctl(0, &["user", "add", "e1:secret"]);
         cluster.etcdctl(0, &["role", "add", "root"]);
@@ -358,11 +293,7 @@ async fn reports_missing_permissions() {
         let client = Layout::new(cluster.pki()).client();
         let at = now();
         issue(&client, &authority(&cluster), Client, &[], at);
-        let query = MemberQuery {
-            hash_at: Some(0),
-            hash_up_to: None,
-            timeout_ms: 5000,
-        };
+        let query = MemberQuery { hash_at: Some(0), hash_up_to: None, timeout_ms: 5000 };
         let routes = Routes::new(NoForward);
         let MemberProbe::Serving(status) =
             member_probe(&routes, &spec, &credentials(&spec), query).await
@@ -383,16 +314,9 @@ async fn debug_output_contains_no_key() {
     let shown = format!("{:?}", credentials(&spec));
     let key = fs::read_to_string(Layout::new(cluster.pki()).client().key).unwrap();
     let body = key.lines().nth(1).unwrap();
-    assert!(
-        !shown.contains(body) && !shown.contains("PRIVATE"),
-        "{shown}"
-    );
+    assert!(!shown.contains(body) && !shown.contains("PRIVATE"), "{shown}");
     assert!(shown.contains("client.crt"), "{shown}");
-    fs::write(
-        Layout::new(cluster.pki()).client().key,
-        format!("garbage {body}"),
-    )
-    .unwrap();
+    fs::write(Layout::new(cluster.pki()).client().key, format!("garbage {body}")).unwrap();
     let error = Credentials::load(&spec, &CredentialFiles::default()).unwrap_err();
     assert!(!format!("{error} {error:?}").contains(body));
     assert!(
@@ -408,18 +332,12 @@ async fn debug_output_contains_no_key() {
 #[tokio::test]
 async fn etcd_reloads_certificates_but_not_the_ca_file() {
     for version in versions() {
-        let mut cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let mut cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         let spec = cluster.specs().remove(0);
         let layout = Layout::new(cluster.pki());
         let sans = [spec.address.as_str(), "localhost", "127.0.0.1"];
-        let query = MemberQuery {
-            hash_at: None,
-            hash_up_to: None,
-            timeout_ms: 5000,
-        };
+        let query = MemberQuery { hash_at: None, hash_up_to: None, timeout_ms: 5000 };
         let read_serials = || async {
             match member_probe(&Routes::new(NoForward), &spec, &credentials(&spec), query).await {
                 MemberProbe::Serving(status) => {
@@ -453,10 +371,7 @@ async fn etcd_reloads_certificates_but_not_the_ca_file() {
         cluster.kill(0);
         cluster.start_member(0, "existing");
         cluster.wait_healthy();
-        assert!(
-            read_serials().await.0.is_some(),
-            "{version}: both are trusted"
-        );
+        assert!(read_serials().await.0.is_some(), "{version}: both are trusted");
 
         // After a restart without the old CA, the member rejects certificates of the old CA.
         issue(&layout.client(), &old, Client, &[], now());
@@ -468,9 +383,6 @@ async fn etcd_reloads_certificates_but_not_the_ca_file() {
         cluster.wait_healthy();
         let (cause, text) = probe_error(&spec).await;
         assert_eq!(cause, SilentCause::CertificateRefused, "{version}: {text}");
-        assert!(
-            text.contains("rejects `client.crt`, which was not issued by"),
-            "{text}"
-        );
+        assert!(text.contains("rejects `client.crt`, which was not issued by"), "{text}");
     }
 }

@@ -39,16 +39,8 @@ impl ClusterUnderTest {
         let (up, down): (Vec<_>, Vec<_>) =
             (cluster.members.iter()).partition(|m| m.process.is_some());
         Self {
-            specs: cluster
-                .specs()
-                .into_iter()
-                .map(|s| (s.host.clone(), s))
-                .collect(),
-            through: down
-                .into_iter()
-                .chain(up)
-                .map(|m| m.spec.host.clone())
-                .collect(),
+            specs: cluster.specs().into_iter().map(|s| (s.host.clone(), s)).collect(),
+            through: down.into_iter().chain(up).map(|m| m.spec.host.clone()).collect(),
             id: None,
         }
     }
@@ -79,11 +71,7 @@ async fn connect(spec: &MemberSpec) -> Client {
 
 async fn status(spec: &MemberSpec) -> MemberStatus {
     let members = Members::new(NoForward, CredentialFiles::default());
-    let query = MemberQuery {
-        hash_at: None,
-        hash_up_to: None,
-        timeout_ms: 5000,
-    };
+    let query = MemberQuery { hash_at: None, hash_up_to: None, timeout_ms: 5000 };
     match members.probe(spec, query).await {
         MemberProbe::Serving(status) => *status,
         silent => panic!("{silent:?}"),
@@ -99,11 +87,7 @@ fn add(spec: &MemberSpec) -> ClusterChange {
 }
 
 fn remove(spec: &MemberSpec, id: Option<String>) -> ClusterChange {
-    ClusterChange::RemoveMember {
-        name: spec.name.clone(),
-        id,
-        peer_urls: vec![spec.peer_url()],
-    }
+    ClusterChange::RemoveMember { name: spec.name.clone(), id, peer_urls: vec![spec.peer_url()] }
 }
 
 fn promote(spec: &MemberSpec) -> ClusterChange {
@@ -128,9 +112,7 @@ async fn leader(target: &ClusterUnderTest, cluster: &TestCluster) -> MemberSpec 
 /// Only the leader hands over leadership.
 async fn check_move_leader(target: &ClusterUnderTest, cluster: &TestCluster) {
     let lead = status(&cluster.specs()[0]).await.leader;
-    let hand_over = ClusterChange::MoveLeader {
-        from: leader(target, cluster).await.host,
-    };
+    let hand_over = ClusterChange::MoveLeader { from: leader(target, cluster).await.host };
     assert!(target.apply(&hand_over).await);
     assert_ne!(status(&cluster.specs()[0]).await.leader, lead);
     assert!(!target.apply(&hand_over).await);
@@ -148,20 +130,14 @@ async fn adds_promotes_and_removes_a_member() {
         let new = cluster.prepare_member();
         let spec = cluster.members[new].spec.clone();
         let mut target = ClusterUnderTest::of(&cluster);
-        assert_eq!(
-            target.through[0], spec.host,
-            "the member that isn't running is asked first"
-        );
+        assert_eq!(target.through[0], spec.host, "the member that isn't running is asked first");
 
         target.id = Some("beef".to_owned());
         let other = target.change(&add(&spec), LIMIT).await.unwrap_err();
         assert!(matches!(&other, ChangeError::OtherCluster { expected, .. } if expected == "beef"));
         assert_eq!(cluster.etcdctl(0, &["member", "list"]).lines().count(), 3);
 
-        target.id = Some(format!(
-            "{:x}",
-            status(&cluster.specs()[0]).await.cluster_id
-        ));
+        target.id = Some(format!("{:x}", status(&cluster.specs()[0]).await.cluster_id));
         assert!(target.apply(&add(&spec)).await);
         assert!(!target.apply(&add(&spec)).await, "it is listed");
 
@@ -169,10 +145,7 @@ async fn adds_promotes_and_removes_a_member() {
         let early = early.unwrap_err().to_string();
         assert!(early.starts_with("`e4` can't be promoted yet: "), "{early}");
         let listed = status(&cluster.specs()[0]).await.members.unwrap();
-        let member = listed
-            .iter()
-            .find(|m| m.peer_urls == [spec.peer_url()])
-            .unwrap();
+        let member = listed.iter().find(|m| m.peer_urls == [spec.peer_url()]).unwrap();
         let id = format!("{:x}", member.id);
         let update = |peer_urls| ClusterChange::UpdateMember {
             name: spec.name.clone(),
@@ -181,28 +154,18 @@ async fn adds_promotes_and_removes_a_member() {
         };
         let other_url = vec!["https://127.0.0.1:1".to_owned()];
         let learner = target.change(&update(other_url.clone()), LIMIT).await;
-        assert!(
-            matches!(learner, Err(ChangeError::Learner { .. })),
-            "{learner:?}"
-        );
+        assert!(matches!(learner, Err(ChangeError::Learner { .. })), "{learner:?}");
 
         cluster.start_member(new, "existing");
         assert!(target.apply(&promote(&spec)).await, "once it keeps up");
         assert!(!target.apply(&promote(&spec)).await, "it votes");
         assert!(!target.apply(&update(vec![spec.peer_url()])).await);
-        assert!(
-            target
-                .apply(&update(vec![spec.peer_url(), other_url[0].clone()]))
-                .await
-        );
+        assert!(target.apply(&update(vec![spec.peer_url(), other_url[0].clone()])).await);
         assert!(target.apply(&update(vec![spec.peer_url()])).await);
 
         check_move_leader(&target, &cluster).await;
 
-        assert!(
-            !target.apply(&remove(&spec, Some("beef".to_owned()))).await,
-            "another id"
-        );
+        assert!(!target.apply(&remove(&spec, Some("beef".to_owned()))).await, "another id");
         assert!(target.apply(&remove(&spec, None)).await);
         assert!(!target.apply(&remove(&spec, Some(id))).await);
         assert!(!target.apply(&remove(&spec, None)).await);
@@ -216,10 +179,8 @@ async fn adds_promotes_and_removes_a_member() {
 #[tokio::test]
 async fn replaces_a_single_member() {
     for version in versions() {
-        let mut cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let mut cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         let new = cluster.prepare_member();
         let (old, spec) = (cluster.specs().remove(0), cluster.members[new].spec.clone());
         let mut target = ClusterUnderTest::of(&cluster);
@@ -240,15 +201,11 @@ async fn replaces_a_single_member() {
 #[tokio::test]
 async fn compacts_and_defragments() {
     for version in versions() {
-        let cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         let spec = cluster.specs().remove(0);
         let target = ClusterUnderTest::of(&cluster);
-        let hand_over = ClusterChange::MoveLeader {
-            from: spec.host.clone(),
-        };
+        let hand_over = ClusterChange::MoveLeader { from: spec.host.clone() };
         assert!(!target.apply(&hand_over).await, "an only voter");
 
         for _ in 0..20 {
@@ -256,26 +213,15 @@ async fn compacts_and_defragments() {
         }
         assert_eq!(status(&spec).await.revision, 21);
         assert!(
-            !target
-                .apply(&ClusterChange::Compact {
-                    keep: 20,
-                    all_above: None
-                })
-                .await,
+            !target.apply(&ClusterChange::Compact { keep: 20, all_above: None }).await,
             "nothing is older"
         );
-        let compact = ClusterChange::Compact {
-            keep: 5,
-            all_above: None,
-        };
+        let compact = ClusterChange::Compact { keep: 5, all_above: None };
         assert!(target.apply(&compact).await);
         assert!(!target.apply(&compact).await, "nothing was written since");
         cluster.etcdctl(0, &["get", "key", "--rev", "16"]);
 
-        let defragment = |above| ClusterChange::Defragment {
-            member: spec.host.clone(),
-            above,
-        };
+        let defragment = |above| ClusterChange::Defragment { member: spec.host.clone(), above };
         assert!(!target.apply(&defragment(1 << 40)).await, "less is free");
         let before = status(&spec).await.db_size;
         assert!(target.apply(&defragment(1)).await);
@@ -295,23 +241,13 @@ async fn moves_leadership_before_defragmenting() {
         });
         let target = ClusterUnderTest::of(&cluster);
         let leader = leader(&target, &cluster).await;
-        let defragment = |above| ClusterChange::Defragment {
-            member: leader.host.clone(),
-            above,
-        };
+        let defragment = |above| ClusterChange::Defragment { member: leader.host.clone(), above };
         let leads = |s: &MemberStatus| s.leader == s.member_id;
         assert!(!target.apply(&defragment(1 << 40)).await, "less is free");
         assert!(leads(&status(&leader).await), "nothing was rewritten");
         cluster.etcdctl(0, &["put", "key", &"x".repeat(100_000)]);
         cluster.etcdctl(0, &["del", "key"]);
-        assert!(
-            target
-                .apply(&ClusterChange::Compact {
-                    keep: 0,
-                    all_above: None
-                })
-                .await
-        );
+        assert!(target.apply(&ClusterChange::Compact { keep: 0, all_above: None }).await);
         // Only the member that was asked has compacted by now. The others follow on their own, and
         // report the freed space after their next write.
         let deadline = Instant::now() + LIMIT;
@@ -341,10 +277,7 @@ async fn frees_a_full_database() {
         let full = status(&spec).await;
         assert_eq!(full.alarms.len(), 1);
 
-        let compact = ClusterChange::Compact {
-            keep: 0,
-            all_above: None,
-        };
+        let compact = ClusterChange::Compact { keep: 0, all_above: None };
         assert!(target.apply(&compact).await);
         assert!(!target.apply(&compact).await, "etcd refuses it");
         let compacted = status(&spec).await.db_size;
@@ -363,10 +296,8 @@ async fn frees_a_full_database() {
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn prepares_and_cancels_a_downgrade() {
-    let cluster = TestCluster::start(&ClusterOptions {
-        version: "3.6.17",
-        ..ClusterOptions::default()
-    });
+    let cluster =
+        TestCluster::start(&ClusterOptions { version: "3.6.17", ..ClusterOptions::default() });
     let spec = cluster.specs().remove(0);
     let target = ClusterUnderTest::of(&cluster);
     let wait_for_data_of = async |version: &str| {
@@ -377,9 +308,7 @@ async fn prepares_and_cancels_a_downgrade() {
         }
     };
     wait_for_data_of("3.6.0").await;
-    let enable = ClusterChange::EnableDowngrade {
-        version: "3.5.36".to_owned(),
-    };
+    let enable = ClusterChange::EnableDowngrade { version: "3.5.36".to_owned() };
     assert!(target.apply(&enable).await);
     assert!(!target.apply(&enable).await);
     wait_for_data_of("3.5.0").await;
@@ -393,15 +322,11 @@ async fn prepares_and_cancels_a_downgrade() {
 #[tokio::test]
 async fn disarms_only_nospace() {
     for version in versions() {
-        let cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         let spec = cluster.specs().remove(0);
         let target = ClusterUnderTest::of(&cluster);
-        let disarm = ClusterChange::DisarmNospace {
-            member: spec.host.clone(),
-        };
+        let disarm = ClusterChange::DisarmNospace { member: spec.host.clone() };
         assert!(!target.apply(&disarm).await);
         let mut client = connect(&spec).await;
         for alarm in [AlarmType::Nospace, AlarmType::Corrupt] {
@@ -409,15 +334,10 @@ async fn disarms_only_nospace() {
             let options = etcd_client::AlarmOptions::new();
             let mut options = options;
             options.with_member(id);
-            client
-                .alarm(AlarmAction::Activate, alarm, Some(options))
-                .await
-                .unwrap();
+            client.alarm(AlarmAction::Activate, alarm, Some(options)).await.unwrap();
         }
         assert!(target.apply(&disarm).await);
-        let left: Vec<_> = (status(&spec).await.alarms.into_iter())
-            .map(|a| a.kind)
-            .collect();
+        let left: Vec<_> = (status(&spec).await.alarms.into_iter()).map(|a| a.kind).collect();
         assert_eq!(left, ["CORRUPT"]);
         assert!(!target.apply(&disarm).await);
     }
@@ -426,10 +346,7 @@ async fn disarms_only_nospace() {
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn disarms_the_alarm_of_another_member() {
-    let cluster = TestCluster::start(&ClusterOptions {
-        members: 3,
-        ..ClusterOptions::default()
-    });
+    let cluster = TestCluster::start(&ClusterOptions { members: 3, ..ClusterOptions::default() });
     let (first, third) = (&cluster.specs()[0], &cluster.specs()[2]);
     let mut client = connect(first).await;
     let mut options = etcd_client::AlarmOptions::new();
@@ -569,19 +486,13 @@ async fn reads_back_changes_without_an_answer() {
         let lost = lost.change(&add(&spec), short).await.unwrap_err();
         assert!(matches!(lost, ChangeError::Unknown { .. }), "{lost:?}");
         let message = lost.to_string();
-        assert!(
-            message.ends_with("; it's unknown whether it took effect"),
-            "{message}"
-        );
+        assert!(message.ends_with("; it's unknown whether it took effect"), "{message}");
         assert_eq!(cluster.etcdctl(0, &["member", "list"]).lines().count(), 3);
 
         let without_answer = behind_proxy(&cluster, url, ProxyFault::LoseAnswer);
         assert!(without_answer.apply(&add(&spec)).await);
         let listed = status(&cluster.specs()[0]).await.members.unwrap();
-        let member = listed
-            .iter()
-            .find(|m| m.peer_urls == [spec.peer_url()])
-            .unwrap();
+        let member = listed.iter().find(|m| m.peer_urls == [spec.peer_url()]).unwrap();
         assert!(member.is_learner);
         let without_answer = behind_proxy(&cluster, varint(member.id), ProxyFault::LoseAnswer);
         assert!(without_answer.apply(&remove(&spec, None)).await);
@@ -592,10 +503,8 @@ async fn reads_back_changes_without_an_answer() {
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn an_order_changes_the_cluster() {
-    let mut cluster = TestCluster::start(&ClusterOptions {
-        members: 3,
-        ..ClusterOptions::default()
-    });
+    let mut cluster =
+        TestCluster::start(&ClusterOptions { members: 3, ..ClusterOptions::default() });
     let new = cluster.prepare_member();
     let spec = cluster.members[new].spec.clone();
     let target = ClusterUnderTest::of(&cluster);
@@ -607,21 +516,15 @@ async fn an_order_changes_the_cluster() {
             content: "x".into(),
             access: Access::default(),
         };
-        let change = Action::ChangeCluster {
-            change,
-            cluster_id: None,
-            through: target.through.clone(),
-        };
+        let change =
+            Action::ChangeCluster { change, cluster_id: None, through: target.through.clone() };
         vec![write("before"), change, write("after")]
     };
     let count = || cluster.etcdctl(0, &["member", "list"]).lines().count();
 
     let mut alone = order("r2", actions(add(&spec))[1..].to_vec());
     let fenced = lab.apply(alone.clone()).await;
-    assert!(
-        matches!(fenced, Err(HostError::Fenced { lock: Some(_), .. })),
-        "{fenced:?}"
-    );
+    assert!(matches!(fenced, Err(HostError::Fenced { lock: Some(_), .. })), "{fenced:?}");
     assert_eq!(count(), 3);
     assert!(!std::path::Path::new(&lab.path("after")).exists());
 
@@ -636,10 +539,6 @@ async fn an_order_changes_the_cluster() {
     let mut next = order("r1", actions(promote(&spec)));
     (next.step, next.timeout_ms) = (2, 2_000);
     let ended = lab.apply(next).await.unwrap();
-    assert!(
-        failed(&ended[1])
-            .1
-            .starts_with("`e4` can't be promoted yet: ")
-    );
+    assert!(failed(&ended[1]).1.starts_with("`e4` can't be promoted yet: "));
     assert_eq!(ended[2], runbook_model::action::Outcome::NotStarted);
 }

@@ -29,12 +29,8 @@ const PASSWORD: &str = "correct horse";
 
 /// A cluster without TLS, with the users `root` and `reader`.
 fn start(version: &str, members: usize, flags: &[&str]) -> TestCluster {
-    let cluster = TestCluster::start(&ClusterOptions {
-        version,
-        members,
-        scheme: Scheme::Http,
-        flags,
-    });
+    let cluster =
+        TestCluster::start(&ClusterOptions { version, members, scheme: Scheme::Http, flags });
     enable_authentication(&cluster);
     cluster
 }
@@ -62,11 +58,7 @@ fn root() -> Members<NoForward> {
 }
 
 async fn probe(members: &Members<NoForward>, spec: &MemberSpec) -> MemberProbe {
-    let query = MemberQuery {
-        hash_at: None,
-        hash_up_to: None,
-        timeout_ms: 5000,
-    };
+    let query = MemberQuery { hash_at: None, hash_up_to: None, timeout_ms: 5000 };
     members.probe(spec, query).await
 }
 
@@ -80,10 +72,7 @@ async fn status(members: &Members<NoForward>, spec: &MemberSpec) -> MemberStatus
 /// What a member reports that denies access.
 async fn denial(members: &Members<NoForward>, spec: &MemberSpec) -> String {
     match probe(members, spec).await {
-        MemberProbe::Silent {
-            cause: SilentCause::Denied,
-            detail,
-        } => detail,
+        MemberProbe::Silent { cause: SilentCause::Denied, detail } => detail,
         MemberProbe::Serving(status) => status.denied.expect("denied"),
         silent @ MemberProbe::Silent { .. } => panic!("{silent:?}"),
     }
@@ -97,10 +86,7 @@ async fn explains_a_missing_login() {
         let spec = cluster.specs().remove(0);
         let about = "authentication is enabled in etcd: ";
         let missing = denial(&members(None), &spec).await;
-        assert!(
-            missing.starts_with(about) && missing.ends_with("user name is empty"),
-            "{missing}"
-        );
+        assert!(missing.starts_with(about) && missing.ends_with("user name is empty"), "{missing}");
         assert_eq!(
             denial(&members(Some(("root", "wrong"))), &spec).await,
             format!(
@@ -146,11 +132,8 @@ async fn changes_a_cluster() {
         let by_host: BTreeMap<_, _> = specs.iter().map(|s| (s.host.clone(), s.clone())).collect();
         let through: Vec<_> = specs[..3].iter().map(|s| s.host.clone()).collect();
         let change = async |change| {
-            let target = ChangeTarget {
-                id: Some(&id),
-                through: &through,
-                deadline: Instant::now() + LIMIT,
-            };
+            let target =
+                ChangeTarget { id: Some(&id), through: &through, deadline: Instant::now() + LIMIT };
             members.change(&by_host, target, &change).await.unwrap()
         };
         let spec = &specs[new];
@@ -191,10 +174,7 @@ async fn changes_a_cluster() {
         };
         let saved = members.save_snapshot(&specs[0], to, &mut |_, _| {}).await;
         let manifest = saved.unwrap().manifest;
-        assert_eq!(
-            (manifest.auth_enabled, manifest.proven_by_member),
-            (true, Some(true))
-        );
+        assert_eq!((manifest.auth_enabled, manifest.proven_by_member), (true, Some(true)));
     }
 }
 
@@ -205,10 +185,9 @@ async fn replaces_expired_tokens() {
     let keys = tempfile::tempdir().unwrap();
     let key = keys.path().join("jwt.key").display().to_string();
     let public = keys.path().join("jwt.pub").display().to_string();
-    for words in [
-        &["genrsa", "-out", &key, "2048"][..],
-        &["rsa", "-in", &key, "-pubout", "-out", &public],
-    ] {
+    for words in
+        [&["genrsa", "-out", &key, "2048"][..], &["rsa", "-in", &key, "-pubout", "-out", &public]]
+    {
         let made = Command::new("openssl").args(words).output().unwrap();
         assert!(made.status.success(), "{made:?}");
     }
@@ -239,14 +218,8 @@ async fn knows_that_quorum_is_lost() {
     for members in [root(), members(None)] {
         loop {
             match probe(&members, &specs[2]).await {
-                MemberProbe::Silent {
-                    cause: SilentCause::NoLeader,
-                    detail,
-                } => {
-                    assert_eq!(
-                        detail,
-                        "it has no leader, and without one no etcd user can log in"
-                    );
+                MemberProbe::Silent { cause: SilentCause::NoLeader, detail } => {
+                    assert_eq!(detail, "it has no leader, and without one no etcd user can log in");
                     break;
                 }
                 other => assert!(Instant::now() < deadline, "{other:?}"),
@@ -261,10 +234,7 @@ async fn knows_that_quorum_is_lost() {
 #[tokio::test]
 async fn accepts_the_name_in_a_certificate() {
     for version in VERSIONS {
-        let cluster = TestCluster::start(&ClusterOptions {
-            version,
-            ..ClusterOptions::default()
-        });
+        let cluster = TestCluster::start(&ClusterOptions { version, ..ClusterOptions::default() });
         enable_authentication(&cluster);
         let spec = cluster.specs().remove(0);
         let members = members(None);

@@ -16,11 +16,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 
 fn query(timeout_ms: u64) -> MemberQuery {
-    MemberQuery {
-        hash_at: None,
-        hash_up_to: None,
-        timeout_ms,
-    }
+    MemberQuery { hash_at: None, hash_up_to: None, timeout_ms }
 }
 
 fn credentials(spec: &MemberSpec) -> Arc<Credentials> {
@@ -70,11 +66,7 @@ async fn reads_healthy_members() {
         cluster.etcdctl(0, &["put", "a", "1"]);
         let mut all = Vec::new();
         for spec in cluster.specs() {
-            let query = MemberQuery {
-                hash_at: Some(2),
-                hash_up_to: None,
-                timeout_ms: 5000,
-            };
+            let query = MemberQuery { hash_at: Some(2), hash_up_to: None, timeout_ms: 5000 };
             all.push(serving(probe(&spec, query).await));
         }
         let first = &all[0];
@@ -94,13 +86,8 @@ async fn reads_healthy_members() {
             let days = (status.certificate_not_after.unwrap() - support::now()) / 86_400;
             // Issued for thirty days, possibly within the last second.
             assert!((29..=30).contains(&days), "{days}");
-            let mut names: Vec<_> = status
-                .members
-                .as_ref()
-                .unwrap()
-                .iter()
-                .map(|m| m.name.as_str())
-                .collect();
+            let mut names: Vec<_> =
+                status.members.as_ref().unwrap().iter().map(|m| m.name.as_str()).collect();
             names.sort_unstable();
             assert_eq!(names, ["e1", "e2", "e3"]);
             assert!(status.latency_us > 0);
@@ -113,17 +100,9 @@ async fn reads_healthy_members() {
         let kept = (!forgets).then_some((2, -1));
         let newest = Some((3, 2));
         for (revision, hash) in [(99, None), (1, None), (2, kept), (3, newest), (0, newest)] {
-            let query = MemberQuery {
-                hash_at: Some(revision),
-                hash_up_to: None,
-                timeout_ms: 5000,
-            };
+            let query = MemberQuery { hash_at: Some(revision), hash_up_to: None, timeout_ms: 5000 };
             let found = serving(probe(&cluster.specs()[0], query).await).hash;
-            assert_eq!(
-                found.map(|h| (h.revision, h.compact_revision)),
-                hash,
-                "{revision}"
-            );
+            assert_eq!(found.map(|h| (h.revision, h.compact_revision)), hash, "{revision}");
         }
         // etcdctl prints the ids in decimal in JSON.
         let json = cluster.etcdctl(0, &["endpoint", "status", "-w", "json"]);
@@ -135,10 +114,8 @@ async fn reads_healthy_members() {
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn reads_members_over_http() {
-    let cluster = TestCluster::start(&ClusterOptions {
-        scheme: Scheme::Http,
-        ..ClusterOptions::default()
-    });
+    let cluster =
+        TestCluster::start(&ClusterOptions { scheme: Scheme::Http, ..ClusterOptions::default() });
     let mut spec = cluster.specs().remove(0);
     let status = serving(probe(&spec, query(5000)).await);
     assert_eq!(status.certificate_not_after, None);
@@ -166,10 +143,7 @@ async fn explains_http_to_a_tls_port() {
     let (cause, detail) = probe_error(&spec, 5000).await;
     assert_eq!(
         (cause, detail.as_str()),
-        (
-            SilentCause::Scheme,
-            "`MEMBER` closes the connection immediately: does it need https?"
-        )
+        (SilentCause::Scheme, "`MEMBER` closes the connection immediately: does it need https?")
     );
 }
 
@@ -193,10 +167,7 @@ async fn explains_stopped_members_and_lost_quorum() {
         cluster.kill(0);
         let (cause, detail) = silent(ask(0, 5000).await);
         assert_eq!(cause, SilentCause::Refused);
-        assert_eq!(
-            normalize(&specs[0], &detail),
-            "`MEMBER` refuses connections"
-        );
+        assert_eq!(normalize(&specs[0], &detail), "`MEMBER` refuses connections");
 
         // The kernel accepts connections for a stopped process.
         cluster.signal(1, "STOP");
@@ -223,10 +194,8 @@ async fn explains_stopped_members_and_lost_quorum() {
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn explains_a_stopped_process_over_http() {
-    let cluster = TestCluster::start(&ClusterOptions {
-        scheme: Scheme::Http,
-        ..ClusterOptions::default()
-    });
+    let cluster =
+        TestCluster::start(&ClusterOptions { scheme: Scheme::Http, ..ClusterOptions::default() });
     let spec = cluster.specs().remove(0);
     cluster.signal(0, "STOP");
     let started = Instant::now();
@@ -235,10 +204,7 @@ async fn explains_a_stopped_process_over_http() {
     time_limit::time_limit(started, 1500);
     assert_eq!(
         (cause, detail.as_str()),
-        (
-            SilentCause::Timeout,
-            "`MEMBER` accepted the request but didn't respond within 700 ms"
-        )
+        (SilentCause::Timeout, "`MEMBER` accepted the request but didn't respond within 700 ms")
     );
 }
 
@@ -253,10 +219,8 @@ async fn reports_a_nospace_alarm() {
         });
         let spec = cluster.specs().remove(0);
         let routes = Routes::new(NoForward);
-        let connection = routes
-            .connect(&spec, &credentials(&spec), Duration::from_secs(5))
-            .await
-            .unwrap();
+        let connection =
+            routes.connect(&spec, &credentials(&spec), Duration::from_secs(5)).await.unwrap();
         let limit = Duration::from_secs(10);
         let full = loop {
             let put = |mut client: Client| async move {
@@ -266,10 +230,7 @@ async fn reports_a_nospace_alarm() {
                 break error;
             }
         };
-        assert_eq!(
-            full.to_string(),
-            "etcdserver: mvcc: database space exceeded"
-        );
+        assert_eq!(full.to_string(), "etcdserver: mvcc: database space exceeded");
         let status = serving(probe(&spec, query(5000)).await);
         assert_eq!(status.errors, [""; 0]);
         assert_eq!(status.alarms.len(), 1);
@@ -283,29 +244,19 @@ async fn reports_a_nospace_alarm() {
 #[tokio::test]
 async fn reports_a_corrupt_alarm() {
     for version in versions() {
-        let cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         let spec = cluster.specs().remove(0);
         let limit = Duration::from_secs(5);
         let routes = Routes::new(NoForward);
-        let connection = routes
-            .connect(&spec, &credentials(&spec), limit)
-            .await
-            .unwrap();
+        let connection = routes.connect(&spec, &credentials(&spec), limit).await.unwrap();
         let well = serving(probe(&spec, query(5000)).await);
         let mut options = AlarmOptions::new();
         options.with_member(well.member_id);
         let mut client = connection.client();
-        client
-            .alarm(AlarmAction::Activate, AlarmType::Corrupt, Some(options))
-            .await
-            .unwrap();
+        client.alarm(AlarmAction::Activate, AlarmType::Corrupt, Some(options)).await.unwrap();
         let put = connection
-            .call("put", limit, |mut client| async move {
-                client.put("a", "b", None).await
-            })
+            .call("put", limit, |mut client| async move { client.put("a", "b", None).await })
             .await;
         assert_eq!(put.unwrap_err().to_string(), "etcdserver: corrupt cluster");
         let status = serving(probe(&spec, query(5000)).await);
@@ -409,42 +360,31 @@ async fn explains_other_programs_on_the_port() {
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn explains_an_unknown_host() {
-    let cluster = TestCluster::prepare(&ClusterOptions {
-        scheme: Scheme::Http,
-        ..ClusterOptions::default()
-    });
+    let cluster =
+        TestCluster::prepare(&ClusterOptions { scheme: Scheme::Http, ..ClusterOptions::default() });
     let mut spec = cluster.specs().remove(0);
     spec.address = "no-such-host.invalid".to_owned();
     let (cause, detail) = probe_error(&spec, 5000).await;
     assert_eq!(cause, SilentCause::HostUnreachable);
-    assert!(
-        detail.starts_with("no connection to `MEMBER`: "),
-        "{detail}"
-    );
+    assert!(detail.starts_with("no connection to `MEMBER`: "), "{detail}");
 }
 
 /// With a full accept queue, the kernel drops further connections, as a firewall does.
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn explains_dropped_packets() {
-    let cluster = TestCluster::prepare(&ClusterOptions {
-        scheme: Scheme::Http,
-        ..ClusterOptions::default()
-    });
+    let cluster =
+        TestCluster::prepare(&ClusterOptions { scheme: Scheme::Http, ..ClusterOptions::default() });
     let mut spec = cluster.specs().remove(0);
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
-    socket
-        .bind(format!("{}:0", spec.address).parse().unwrap())
-        .unwrap();
+    socket.bind(format!("{}:0", spec.address).parse().unwrap()).unwrap();
     spec.client_port = socket.local_addr().unwrap().port();
     let _listener = socket.listen(1).unwrap();
     let target = (spec.address.as_str(), spec.client_port);
     let mut kept = Vec::new();
-    while let Ok(Ok(stream)) = tokio::time::timeout(
-        Duration::from_millis(200),
-        tokio::net::TcpStream::connect(target),
-    )
-    .await
+    while let Ok(Ok(stream)) =
+        tokio::time::timeout(Duration::from_millis(200), tokio::net::TcpStream::connect(target))
+            .await
     {
         kept.push(stream);
     }
@@ -473,10 +413,8 @@ fn connections_to(spec: &MemberSpec) -> Vec<String> {
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn a_kept_connection_is_reused_and_hides_nothing() {
-    let mut cluster = TestCluster::start(&ClusterOptions {
-        members: 1,
-        ..ClusterOptions::default()
-    });
+    let mut cluster =
+        TestCluster::start(&ClusterOptions { members: 1, ..ClusterOptions::default() });
     let (spec, routes) = (cluster.specs().remove(0), Routes::new(NoForward));
     let look = async || member_probe(&routes, &spec, &credentials(&spec), query(5_000)).await;
     let first = serving(look().await);

@@ -42,23 +42,13 @@ impl Remote {
             user: String::new(),
             ..cluster.specs().remove(0)
         };
-        Self {
-            lab,
-            spec,
-            _sshd: sshd,
-        }
+        Self { lab, spec, _sshd: sshd }
     }
 
     async fn view(&self) -> View {
         let specs = BTreeMap::from([(self.spec.host.clone(), self.spec.clone())]);
         let members = vec![self.spec.host.clone()];
-        let mut needs = needs(
-            &Guard::QuorumLost {
-                members,
-                ignores_unlisted: false,
-            },
-            &specs,
-        );
+        let mut needs = needs(&Guard::QuorumLost { members, ignores_unlisted: false }, &specs);
         needs.query.timeout_ms = 30_000;
         observe(&Arc::new(self.lab.world.clone()), &needs, &specs, 10).await
     }
@@ -75,10 +65,8 @@ impl Remote {
 #[tokio::test]
 async fn reaches_members_whatever_sshd_forbids() {
     for scheme in [Scheme::Https, Scheme::Http] {
-        let mut cluster = TestCluster::start(&ClusterOptions {
-            scheme,
-            ..ClusterOptions::default()
-        });
+        let mut cluster =
+            TestCluster::start(&ClusterOptions { scheme, ..ClusterOptions::default() });
         let remotes = [
             "",
             "AllowTcpForwarding no",
@@ -90,12 +78,7 @@ async fn reaches_members_whatever_sshd_forbids() {
             // Often enough that forwarding is given up, and that sessions would run out.
             for _ in 0..4 {
                 let view = remote.view().await;
-                assert_eq!(
-                    view.has_quorum(),
-                    Some(true),
-                    "{settings}: {:?}",
-                    view.cluster
-                );
+                assert_eq!(view.has_quorum(), Some(true), "{settings}: {:?}", view.cluster);
                 assert!(view.facts(&remote.spec.host).is_some(), "{view:?}");
             }
             let members = std::slice::from_ref(&remote.spec);
@@ -120,10 +103,7 @@ async fn a_member_without_a_route_is_unknown_until_its_host_shows_it_down() {
         std::os::unix::fs::symlink(format!("/usr/bin/{program}"), bin.path().join(program))
             .unwrap();
     }
-    let settings = format!(
-        "AllowTcpForwarding no\nSetEnv PATH={}",
-        bin.path().display()
-    );
+    let settings = format!("AllowTcpForwarding no\nSetEnv PATH={}", bin.path().display());
     let remote = Remote::new(&cluster, &settings);
     let (cause, detail) = remote.silence().await;
     assert_eq!(cause, SilentCause::NoRoute, "{detail}");
@@ -161,19 +141,10 @@ async fn reads_in_its_log_that_a_member_waits_for_a_leader() {
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
     let lab = Lab::local();
-    let spec = MemberSpec {
-        host: lab.host.clone(),
-        ..cluster.specs().remove(0)
-    };
+    let spec = MemberSpec { host: lab.host.clone(), ..cluster.specs().remove(0) };
     let specs = BTreeMap::from([(lab.host.clone(), spec)]);
     let members = vec![lab.host.clone()];
-    let needs = needs(
-        &Guard::QuorumLost {
-            members,
-            ignores_unlisted: false,
-        },
-        &specs,
-    );
+    let needs = needs(&Guard::QuorumLost { members, ignores_unlisted: false }, &specs);
     let view = observe(&Arc::new(lab.world.clone()), &needs, &specs, 10).await;
     assert!(view.cluster.members[&lab.host].has_no_leader(), "{view:?}");
 }
@@ -203,10 +174,8 @@ async fn a_later_plan_uses_the_open_shell_and_its_functions() {
 
     let mut bytes = Vec::new();
     for step in [1, 2] {
-        let directory = Action::Directory {
-            path: lab.path(&format!("dir{step}")),
-            access: Access::default(),
-        };
+        let directory =
+            Action::Directory { path: lab.path(&format!("dir{step}")), access: Access::default() };
         let order = hosts::order("r1", vec![directory]);
         let before = proxy.bytes_passed();
         let outcomes = lab.apply(Order { step, ..order }).await;
@@ -243,10 +212,8 @@ impl Forward for RefusedHost {
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn a_refusal_is_confirmed_without_forwarding_and_hides_no_member() {
-    let mut cluster = TestCluster::prepare(&ClusterOptions {
-        scheme: Scheme::Http,
-        ..ClusterOptions::default()
-    });
+    let mut cluster =
+        TestCluster::prepare(&ClusterOptions { scheme: Scheme::Http, ..ClusterOptions::default() });
     let mut spec = cluster.specs().remove(0);
     // As a number, the loopback address is dialed directly.
     spec.address = u32::from(spec.address.parse::<Ipv4Addr>().unwrap()).to_string();

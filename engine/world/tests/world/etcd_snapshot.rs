@@ -66,10 +66,8 @@ async fn save(spec: &MemberSpec, destination: Destination<'_>) -> Result<SavedSn
 }
 
 fn names(dir: &Path) -> Vec<String> {
-    let mut names: Vec<_> = fs::read_dir(dir)
-        .unwrap()
-        .map(|e| e.unwrap().file_name().into_string().unwrap())
-        .collect();
+    let mut names: Vec<_> =
+        fs::read_dir(dir).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap()).collect();
     names.sort();
     names
 }
@@ -85,10 +83,8 @@ fn fill(cluster: &TestCluster) {
 #[tokio::test]
 async fn saves_a_verified_snapshot() {
     for version in versions() {
-        let cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         fill(&cluster);
         let spec = cluster.specs().remove(0);
         let out = tempfile::tempdir().unwrap();
@@ -107,10 +103,7 @@ async fn saves_a_verified_snapshot() {
 
         assert_eq!(names(out.path()), ["backup.db", "backup.db.json"]);
         for name in names(out.path()) {
-            let mode = fs::metadata(out.path().join(name))
-                .unwrap()
-                .permissions()
-                .mode();
+            let mode = fs::metadata(out.path().join(name)).unwrap().permissions().mode();
             assert_eq!(mode & 0o777, 0o600);
         }
         let manifest = saved.manifest;
@@ -138,26 +131,16 @@ async fn saves_a_verified_snapshot() {
                 &manifest.total_keys.to_string()
             ][..compared]
         );
-        let sum = Command::new("sha256sum")
-            .arg(&file)
-            .output()
-            .unwrap()
-            .stdout;
-        assert!(
-            String::from_utf8(sum)
-                .unwrap()
-                .starts_with(&manifest.sha256)
-        );
+        let sum = Command::new("sha256sum").arg(&file).output().unwrap().stdout;
+        assert!(String::from_utf8(sum).unwrap().starts_with(&manifest.sha256));
     }
 }
 
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn saves_a_consistent_snapshot_during_writes() {
-    let cluster = TestCluster::start(&ClusterOptions {
-        scheme: Scheme::Http,
-        ..ClusterOptions::default()
-    });
+    let cluster =
+        TestCluster::start(&ClusterOptions { scheme: Scheme::Http, ..ClusterOptions::default() });
     fill(&cluster);
     let spec = cluster.specs().remove(0);
     let connection = Routes::new(NoForward)
@@ -167,10 +150,7 @@ async fn saves_a_consistent_snapshot_during_writes() {
     let mut writer = connection.client();
     let load = tokio::spawn(async move {
         for n in 0..=u64::MAX {
-            writer
-                .put(format!("load-{}", n % 50), n.to_string(), None)
-                .await
-                .unwrap();
+            writer.put(format!("load-{}", n % 50), n.to_string(), None).await.unwrap();
         }
     });
     let out = tempfile::tempdir().unwrap();
@@ -195,18 +175,11 @@ async fn keeps_existing_files() {
     fs::write(&file, "mine").unwrap();
     let error = save(&spec, destination(&file)).await.unwrap_err();
     assert!(matches!(&error, SaveError::Exists { path } if *path == file));
-    assert_eq!(
-        error.help(),
-        "choose another file name, or move the existing file first"
-    );
+    assert_eq!(error.help(), "choose another file name, or move the existing file first");
     assert_eq!(names(out.path()), ["backup.db"]);
     assert_eq!(fs::read(&file).unwrap(), b"mine");
 
-    let replace = Destination {
-        keys: &NO_KEYS,
-        replace: true,
-        ..destination(&file)
-    };
+    let replace = Destination { keys: &NO_KEYS, replace: true, ..destination(&file) };
     let first = save(&spec, replace).await.unwrap();
     assert_eq!(first.manifest.revision, 0, "an empty store has no record");
     cluster.etcdctl(0, &["put", "a", "1"]);
@@ -216,17 +189,10 @@ async fn keeps_existing_files() {
 
     let other = out.path().join("other.db");
     fs::write(out.path().join("other.db.json"), "notes of mine").unwrap();
-    fs::write(
-        out.path().join("other.db.part"),
-        "left by a run that was killed",
-    )
-    .unwrap();
+    fs::write(out.path().join("other.db.part"), "left by a run that was killed").unwrap();
     let error = save(&spec, destination(&other)).await.unwrap_err();
     assert!(matches!(error, SaveError::Exists { .. }));
-    assert_eq!(
-        names(out.path()),
-        ["backup.db", "backup.db.json", "other.db.json"]
-    );
+    assert_eq!(names(out.path()), ["backup.db", "backup.db.json", "other.db.json"]);
 }
 
 /// At the revision that it compacted to, 3.5 returns a HashKV from before the compaction. That's no
@@ -235,10 +201,8 @@ async fn keeps_existing_files() {
 #[runbook_test::needs(server, etcd_3_4)]
 #[tokio::test]
 async fn saves_a_member_whose_last_write_was_compacted_away() {
-    let cluster = TestCluster::start(&ClusterOptions {
-        version: "3.4.23",
-        ..ClusterOptions::default()
-    });
+    let cluster =
+        TestCluster::start(&ClusterOptions { version: "3.4.23", ..ClusterOptions::default() });
     cluster.etcdctl(0, &["put", "a", "1"]);
     cluster.etcdctl(0, &["put", "b", "1"]);
     cluster.etcdctl(0, &["del", "b"]);
@@ -254,10 +218,8 @@ async fn saves_a_member_whose_last_write_was_compacted_away() {
 #[tokio::test]
 async fn saves_right_after_a_compaction() {
     for version in versions() {
-        let cluster = TestCluster::start(&ClusterOptions {
-            version: &version,
-            ..ClusterOptions::default()
-        });
+        let cluster =
+            TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         let spec = cluster.specs().remove(0);
         for value in ["1", "2", "3"] {
             cluster.etcdctl(0, &["put", "a", value]);
@@ -266,17 +228,11 @@ async fn saves_right_after_a_compaction() {
         let out = tempfile::tempdir().unwrap();
         let head = out.path().join("head.db");
         let saved = save(&spec, destination(&head)).await.unwrap();
-        assert_eq!(
-            (saved.manifest.revision, saved.manifest.proven_by_member),
-            (4, None)
-        );
+        assert_eq!((saved.manifest.revision, saved.manifest.proven_by_member), (4, None));
         cluster.etcdctl(0, &["put", "a", "4"]);
         let later = out.path().join("later.db");
         let saved = save(&spec, destination(&later)).await.unwrap();
-        assert_eq!(
-            (saved.manifest.revision, saved.manifest.proven_by_member),
-            (5, Some(true))
-        );
+        assert_eq!((saved.manifest.revision, saved.manifest.proven_by_member), (5, Some(true)));
     }
 }
 
@@ -288,22 +244,14 @@ async fn a_member_hashes_each_revision_once() {
     let spec = cluster.specs().remove(0);
     let members = Members::new(NoForward, CredentialFiles::default());
     let out = tempfile::tempdir().unwrap();
-    let query = MemberQuery {
-        hash_at: Some(0),
-        hash_up_to: None,
-        timeout_ms: 5_000,
-    };
-    for (between, hashes_so_far) in [
-        (&["get", "a"][..], 1),
-        (&["put", "a", "1"], 3),
-        (&["compact", "--physical", "42"], 5),
-    ] {
+    let query = MemberQuery { hash_at: Some(0), hash_up_to: None, timeout_ms: 5_000 };
+    for (between, hashes_so_far) in
+        [(&["get", "a"][..], 1), (&["put", "a", "1"], 3), (&["compact", "--physical", "42"], 5)]
+    {
         members.probe(&spec, query).await;
         cluster.etcdctl(0, between);
         let file = out.path().join(between[0]);
-        let saved = members
-            .save_snapshot(&spec, destination(&file), &mut |_, _| {})
-            .await;
+        let saved = members.save_snapshot(&spec, destination(&file), &mut |_, _| {}).await;
         assert_eq!(saved.unwrap().manifest.proven_by_member, Some(true));
         cluster.wait_for(0, "/metrics", |metrics| {
             metrics.lines().any(|line| {
@@ -324,32 +272,20 @@ async fn a_run_reuses_its_own_file() {
     let out = tempfile::tempdir().unwrap();
     let file = out.path().join("backup.db");
     let to = destination(&file);
-    let first = members
-        .save_snapshot(&spec, to, &mut |_, _| {})
-        .await
-        .unwrap();
+    let first = members.save_snapshot(&spec, to, &mut |_, _| {}).await.unwrap();
     assert!(first.changed);
     cluster.etcdctl(0, &["put", "a", "1"]);
-    let again = members
-        .save_snapshot(&spec, to, &mut |_, _| {})
-        .await
-        .unwrap();
+    let again = members.save_snapshot(&spec, to, &mut |_, _| {}).await.unwrap();
     assert!(!again.changed);
     assert_eq!(again.manifest, first.manifest);
 
     let other = Destination { run: "r2", ..to };
-    let refused = members
-        .save_snapshot(&spec, other, &mut |_, _| {})
-        .await
-        .unwrap_err();
+    let refused = members.save_snapshot(&spec, other, &mut |_, _| {}).await.unwrap_err();
     assert!(matches!(refused, SaveError::Exists { .. }), "{refused}");
     let mut bytes = fs::read(&file).unwrap();
     bytes[5000] ^= 1;
     fs::write(&file, bytes).unwrap();
-    let damaged = members
-        .save_snapshot(&spec, to, &mut |_, _| {})
-        .await
-        .unwrap_err();
+    let damaged = members.save_snapshot(&spec, to, &mut |_, _| {}).await.unwrap_err();
     assert!(matches!(damaged, SaveError::Exists { .. }), "{damaged}");
 }
 
@@ -362,14 +298,8 @@ async fn stores_one_backup_per_run() {
     let out = tempfile::tempdir().unwrap();
     let store = out.path().join("backups");
     let path = store.join("run=r1");
-    let source = SourceCluster {
-        hosts: vec!["10.0.0.1".to_owned()],
-        ..SourceCluster::default()
-    };
-    let to = Destination {
-        source: &source,
-        ..destination(&path)
-    };
+    let source = SourceCluster { hosts: vec!["10.0.0.1".to_owned()], ..SourceCluster::default() };
+    let to = Destination { source: &source, ..destination(&path) };
     let save = async |spec, to| members.save_snapshot(spec, to, &mut |_, _| {}).await;
     let first = save(&spec, to).await.unwrap();
     assert!(first.changed);
@@ -379,10 +309,7 @@ async fn stores_one_backup_per_run() {
     assert_eq!(again.manifest, first.manifest);
     assert_eq!(names(&store), [".gitignore", &first.manifest.id()]);
 
-    let other = MemberSpec {
-        cluster: "other".to_owned(),
-        ..spec.clone()
-    };
+    let other = MemberSpec { cluster: "other".to_owned(), ..spec.clone() };
     let refused = save(&other, to).await.unwrap_err();
     assert!(matches!(refused, SaveError::Store(_)), "{refused}");
     assert_eq!(names(&store), [".gitignore", &first.manifest.id()]);
@@ -408,10 +335,8 @@ async fn fails_without_certificates() {
 #[runbook_test::needs(server)]
 #[tokio::test]
 async fn gives_up_on_a_stalled_stream() {
-    let cluster = TestCluster::start(&ClusterOptions {
-        scheme: Scheme::Http,
-        ..ClusterOptions::default()
-    });
+    let cluster =
+        TestCluster::start(&ClusterOptions { scheme: Scheme::Http, ..ClusterOptions::default() });
     // More data than fits into the buffers between the member and this test.
     let spec = cluster.specs().remove(0);
     let connection = Routes::new(NoForward)
@@ -420,9 +345,7 @@ async fn gives_up_on_a_stalled_stream() {
         .unwrap();
     for n in 0..60 {
         let mut kv = connection.client();
-        kv.put(format!("big-{n}"), vec![7_u8; 1_000_000], None)
-            .await
-            .unwrap();
+        kv.put(format!("big-{n}"), vec![7_u8; 1_000_000], None).await.unwrap();
     }
     let out = tempfile::tempdir().unwrap();
     let file = out.path().join("backup.db");
@@ -431,10 +354,7 @@ async fn gives_up_on_a_stalled_stream() {
         &Routes::new(NoForward),
         &spec,
         &credentials(&spec),
-        Destination {
-            idle: Duration::from_millis(600),
-            ..destination(&file)
-        },
+        Destination { idle: Duration::from_millis(600), ..destination(&file) },
         Default::default(),
         &mut |_, _| {
             if !stopped {
@@ -448,9 +368,7 @@ async fn gives_up_on_a_stalled_stream() {
     cluster.signal(0, "CONT");
     assert!(matches!(error, SaveError::Stalled { .. }), "{error}");
     assert!(
-        error
-            .to_string()
-            .starts_with("the snapshot from `e1` stalled for 600 ms after "),
+        error.to_string().starts_with("the snapshot from `e1` stalled for 600 ms after "),
         "{error}"
     );
     assert_eq!(names(out.path()), [""; 0]);
@@ -471,9 +389,7 @@ async fn fails_without_directory_or_member() {
     let file = out.path().join("backup.db");
     let error = save(&spec, destination(&file)).await.unwrap_err();
     assert!(
-        error
-            .to_string()
-            .starts_with("`e1` sent no snapshot: `127.")
+        error.to_string().starts_with("`e1` sent no snapshot: `127.")
             && error.to_string().ends_with("refuses connections"),
         "{error}"
     );
@@ -490,57 +406,31 @@ async fn probes_writes_and_saves_without_quorum() {
             ..ClusterOptions::default()
         });
         cluster.etcdctl(0, &["put", "a", "1"]);
-        let members: Vec<_> = cluster
-            .specs()
-            .into_iter()
-            .map(|s| (s.clone(), credentials(&s)))
-            .collect();
+        let members: Vec<_> =
+            cluster.specs().into_iter().map(|s| (s.clone(), credentials(&s))).collect();
         let routes = Routes::new(NoForward);
         let limit = Duration::from_secs(20);
         let summary = write_probe(&routes, &members, "r1", limit).await.unwrap();
-        assert_eq!(
-            summary,
-            "wrote through `e1` at revision 3, read back from `e2`, `e3`, deleted"
-        );
-        assert_eq!(
-            cluster
-                .etcdctl(2, &["get", "--prefix", "", "--keys-only"])
-                .trim(),
-            "a"
-        );
+        assert_eq!(summary, "wrote through `e1` at revision 3, read back from `e2`, `e3`, deleted");
+        assert_eq!(cluster.etcdctl(2, &["get", "--prefix", "", "--keys-only"]).trim(), "a");
 
         cluster.kill(1);
-        let error = write_probe(&routes, &members, "r2", limit)
-            .await
-            .unwrap_err();
+        let error = write_probe(&routes, &members, "r2", limit).await.unwrap_err();
         assert!(
-            error
-                .to_string()
-                .starts_with("read through `e2` failed: `127.")
+            error.to_string().starts_with("read through `e2` failed: `127.")
                 && error.to_string().ends_with("refuses connections"),
             "{error}"
         );
-        assert_eq!(
-            cluster
-                .etcdctl(2, &["get", "--prefix", "", "--keys-only"])
-                .trim(),
-            "a"
-        );
+        assert_eq!(cluster.etcdctl(2, &["get", "--prefix", "", "--keys-only"]).trim(), "a");
 
         cluster.kill(0);
         cluster.wait_for(2, "/metrics", |m| m.contains("etcd_server_has_leader 0"));
         let alone = &members[2..];
         let started = Instant::now();
-        let error = write_probe(&routes, alone, "r3", Duration::from_secs(1))
-            .await
-            .unwrap_err();
+        let error = write_probe(&routes, alone, "r3", Duration::from_secs(1)).await.unwrap_err();
         let text = error.to_string();
         assert!(text.starts_with("write through `e3` failed: "), "{text}");
-        let expected = [
-            "no answer to put within ",
-            "context deadline exceeded",
-            "etcdserver: ",
-        ];
+        let expected = ["no answer to put within ", "context deadline exceeded", "etcdserver: "];
         assert!(expected.iter().any(|s| text.contains(s)), "{text}");
         time_limit::time_limit(started, 8000);
 

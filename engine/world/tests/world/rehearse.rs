@@ -34,35 +34,21 @@ impl MemberCopy {
             env!("CARGO_MANIFEST_DIR")
         );
         let out = std::fs::File::create(lab.path("snapshot.db")).unwrap();
-        let unpacked = Command::new("gzip")
-            .args(["-dc", &fixture])
-            .stdout(Stdio::from(out))
-            .status();
+        let unpacked =
+            Command::new("gzip").args(["-dc", &fixture]).stdout(Stdio::from(out)).status();
         assert!(unpacked.unwrap().success());
         let base = lab.path("etcd.rehearsal-");
-        Self {
-            lab,
-            version: version.to_owned(),
-            life_s: 120,
-            base,
-        }
+        Self { lab, version: version.to_owned(), life_s: 120, base }
     }
 
     fn tool(&self, name: &str) -> String {
-        etcd::bin_dir(&self.version)
-            .join(name)
-            .display()
-            .to_string()
+        etcd::bin_dir(&self.version).join(name).display().to_string()
     }
 
     /// The tool that can restore: 3.4 has no etcdutl.
     fn restore_tool(&self) -> String {
         let utl = self.tool("etcdutl");
-        if Path::new(&utl).exists() {
-            utl
-        } else {
-            self.tool("etcdctl")
-        }
+        if Path::new(&utl).exists() { utl } else { self.tool("etcdctl") }
     }
 
     fn dir(&self, run: &str) -> String {
@@ -126,11 +112,7 @@ impl MemberCopy {
     }
 
     async fn apply(&self, step: usize, actions: Vec<Action>) -> Vec<Outcome> {
-        let order = Order {
-            step,
-            timeout_ms: 100_000,
-            ..order("r1", actions)
-        };
+        let order = Order { step, timeout_ms: 100_000, ..order("r1", actions) };
         self.lab.apply(order).await.unwrap()
     }
 
@@ -171,11 +153,7 @@ fn snapshot_content(copy: &MemberCopy) -> (i64, u64, bool) {
         runbook_snapshot::verify(Path::new(&path), None, runbook_snapshot::Allow::default())
             .unwrap();
     let database = verified.report().database.as_ref().unwrap();
-    (
-        database.revision,
-        database.total_key_36,
-        database.auth.enabled,
-    )
+    (database.revision, database.total_key_36, database.auth.enabled)
 }
 
 #[runbook_test::needs(server)]
@@ -185,16 +163,8 @@ async fn a_copy_serves_the_snapshot() {
         let copy = MemberCopy::of(&version, "before").await;
         let (revision, keys, _) = snapshot_content(&copy);
         assert!(keys > 0);
-        assert_eq!(
-            copy.apply(1, copy.prepare()).await,
-            [done(true), done(true)],
-            "{version}"
-        );
-        assert_eq!(
-            copy.apply(2, vec![copy.start()]).await,
-            [done(true)],
-            "{version}"
-        );
+        assert_eq!(copy.apply(1, copy.prepare()).await, [done(true), done(true)], "{version}");
+        assert_eq!(copy.apply(2, vec![copy.start()]).await, [done(true)], "{version}");
         let running = copy.processes();
         assert_eq!(running.len(), 2, "timeout and etcd: {running:?}");
         assert_eq!(listeners(&running), "", "it takes no port");
@@ -204,10 +174,7 @@ async fn a_copy_serves_the_snapshot() {
             let name = std::fs::read_to_string(format!("/proc/{id}/comm")).unwrap();
             let environment = std::fs::read(format!("/proc/{id}/environ")).unwrap();
             let own = !String::from_utf8_lossy(&environment).contains("HOME=");
-            assert!(
-                own || name.trim() == "timeout",
-                "etcd has its settings alone"
-            );
+            assert!(own || name.trim() == "timeout", "etcd has its settings alone");
         }
         let all = vec![copy.start(), copy.read_back(revision, Some(keys))];
         assert_eq!(
@@ -215,25 +182,16 @@ async fn a_copy_serves_the_snapshot() {
             [done(false), done(false)],
             "{version}: it runs already"
         );
-        let wrong = copy
-            .apply(4, vec![copy.read_back(revision, Some(keys + 1))])
-            .await;
-        assert!(
-            failed(&wrong[0]).1.contains(&format!("has {keys} keys")),
-            "{wrong:?}"
-        );
-        let ahead = copy
-            .apply(5, vec![copy.read_back(revision + 1, None)])
-            .await;
+        let wrong = copy.apply(4, vec![copy.read_back(revision, Some(keys + 1))]).await;
+        assert!(failed(&wrong[0]).1.contains(&format!("has {keys} keys")), "{wrong:?}");
+        let ahead = copy.apply(5, vec![copy.read_back(revision + 1, None)]).await;
         assert!(failed(&ahead[0]).1.contains("is at revision"), "{ahead:?}");
         let removed = copy.apply(6, vec![copy.action(Rehearsal::Remove)]).await;
         assert_eq!(removed, [done(true)]);
         copy.assert_removed();
         let again = copy.apply(7, vec![copy.action(Rehearsal::Remove)]).await;
         assert_eq!(again, [done(false)], "removing it again changes nothing");
-        let gone = copy
-            .apply(8, vec![copy.read_back(revision, Some(keys))])
-            .await;
+        let gone = copy.apply(8, vec![copy.read_back(revision, Some(keys))]).await;
         assert!(failed(&gone[0]).1.contains("does not answer"), "{gone:?}");
     }
 }
@@ -244,16 +202,10 @@ async fn reads_the_revision_despite_authentication() {
     let copy = MemberCopy::of("3.5.16", "auth").await;
     let (revision, keys, auth) = snapshot_content(&copy);
     assert!(auth);
-    let all = [
-        copy.prepare(),
-        vec![copy.start(), copy.read_back(revision, None)],
-    ]
-    .concat();
+    let all = [copy.prepare(), vec![copy.start(), copy.read_back(revision, None)]].concat();
     let outcomes = copy.apply(1, all).await;
     assert_eq!(outcomes, [done(true), done(true), done(true), done(false)]);
-    let refused = copy
-        .apply(2, vec![copy.read_back(revision, Some(keys))])
-        .await;
+    let refused = copy.apply(2, vec![copy.read_back(revision, Some(keys))]).await;
     let (_, reason, output) = failed(&refused[0]);
     assert!(
         reason.contains("does not answer") && output.contains("user name is empty"),
@@ -269,11 +221,7 @@ async fn reads_the_revision_despite_authentication() {
 async fn starts_copies_that_want_a_login() {
     let copy = MemberCopy::of("3.5.36", "auth").await;
     let (revision, ..) = snapshot_content(&copy);
-    let all = [
-        copy.prepare(),
-        vec![copy.start(), copy.read_back(revision, None)],
-    ]
-    .concat();
+    let all = [copy.prepare(), vec![copy.start(), copy.read_back(revision, None)]].concat();
     let outcomes = copy.apply(1, all).await;
     assert_eq!(outcomes, [done(true), done(true), done(true), done(false)]);
     copy.apply(2, vec![copy.action(Rehearsal::Remove)]).await;
@@ -286,19 +234,13 @@ async fn rejects_answers_of_another_cluster() {
     let copy = MemberCopy::of("3.5.16", "before").await;
     let (revision, ..) = snapshot_content(&copy);
     let mut read = copy.read_back(revision, None);
-    if let Action::RehearseMember {
-        part: Rehearsal::ReadBack { cluster_id, .. },
-        ..
-    } = &mut read
-    {
+    if let Action::RehearseMember { part: Rehearsal::ReadBack { cluster_id, .. }, .. } = &mut read {
         *cluster_id = "18446744073709551615".to_owned();
     }
     let all = [copy.prepare(), vec![copy.start(), read]].concat();
     let outcomes = copy.apply(1, all).await;
     assert!(
-        failed(&outcomes[3])
-            .1
-            .contains("instead of the copy (18446744073709551615)"),
+        failed(&outcomes[3]).1.contains("instead of the copy (18446744073709551615)"),
         "{outcomes:?}"
     );
     copy.apply(2, vec![copy.action(Rehearsal::Remove)]).await;
@@ -313,10 +255,7 @@ async fn explains_a_copy_that_cannot_run() {
     std::fs::write(format!("{}/data/member/snap/db", copy.dir("r1")), "torn").unwrap();
     let outcomes = copy.apply(2, vec![copy.start()]).await;
     let (_, reason, output) = failed(&outcomes[0]);
-    assert!(
-        reason.contains("exited before it was ready") && !output.is_empty(),
-        "{outcomes:?}"
-    );
+    assert!(reason.contains("exited before it was ready") && !output.is_empty(), "{outcomes:?}");
     copy.apply(3, vec![copy.action(Rehearsal::Remove)]).await;
     copy.assert_removed();
 }
@@ -326,8 +265,7 @@ async fn explains_a_copy_that_cannot_run() {
 async fn a_forgotten_copy_exits() {
     let mut copy = MemberCopy::of("3.5.16", "before").await;
     copy.life_s = 5;
-    copy.apply(1, [copy.prepare(), vec![copy.start()]].concat())
-        .await;
+    copy.apply(1, [copy.prepare(), vec![copy.start()]].concat()).await;
     let started = Instant::now();
     while !copy.processes().is_empty() {
         assert!(started.elapsed() < Duration::from_secs(60), "it still runs");
@@ -343,17 +281,14 @@ async fn a_forgotten_copy_exits() {
 #[tokio::test]
 async fn kills_a_copy_that_is_starting() {
     let copy = MemberCopy::of("3.5.16", "before").await;
-    copy.apply(1, vec![copy.action(Rehearsal::Prepare { user: whoami() })])
-        .await;
+    copy.apply(1, vec![copy.action(Rehearsal::Prepare { user: whoami() })]).await;
     let mut children: Vec<_> = ["sh", "setsid", "env"]
         .iter()
         .map(|name| {
             let program = copy.lab.path(name);
             std::fs::copy("/usr/bin/sleep", &program).unwrap();
             let mut sleeping = Command::new(&program);
-            sleeping
-                .arg("600")
-                .current_dir(format!("{}/run", copy.dir("r1")));
+            sleeping.arg("600").current_dir(format!("{}/run", copy.dir("r1")));
             sleeping.spawn().unwrap()
         })
         .collect();
@@ -372,8 +307,7 @@ async fn kills_a_copy_that_is_starting() {
 #[tokio::test]
 async fn removes_the_copy_of_a_dead_rehearsal() {
     let copy = MemberCopy::of("3.5.16", "before").await;
-    copy.apply(1, [copy.prepare(), vec![copy.start()]].concat())
-        .await;
+    copy.apply(1, [copy.prepare(), vec![copy.start()]].concat()).await;
     assert_eq!(copy.processes().len(), 2);
     // The first run has died, and the next one has the lock.
     copy.lab.unlock("r1").await;
@@ -381,31 +315,18 @@ async fn removes_the_copy_of_a_dead_rehearsal() {
     let foreign = copy.lab.path("etcd.rehearsal-notes");
     std::fs::create_dir(&foreign).unwrap();
     std::fs::write(format!("{foreign}/kept"), "a person's").unwrap();
-    let prepare = Action::RehearseMember {
-        dir: copy.dir("r2"),
-        part: Rehearsal::Prepare { user: whoami() },
-    };
+    let prepare =
+        Action::RehearseMember { dir: copy.dir("r2"), part: Rehearsal::Prepare { user: whoami() } };
     let outcomes = copy.lab.apply(order("r2", vec![prepare])).await.unwrap();
     assert_eq!(outcomes, [done(true)]);
     copy.assert_removed();
     assert!(Path::new(&copy.dir("r2")).exists());
-    assert!(
-        Path::new(&foreign).join("kept").exists(),
-        "other directories are kept"
-    );
-    let remove = Action::RehearseMember {
-        dir: foreign.clone(),
-        part: Rehearsal::Remove,
-    };
+    assert!(Path::new(&foreign).join("kept").exists(), "other directories are kept");
+    let remove = Action::RehearseMember { dir: foreign.clone(), part: Rehearsal::Remove };
     let mut refused = order("r2", vec![remove]);
     refused.step = 2;
     let outcomes = copy.lab.apply(refused).await.unwrap();
-    assert!(
-        failed(&outcomes[0])
-            .1
-            .contains("was not created by a rehearsal"),
-        "{outcomes:?}"
-    );
+    assert!(failed(&outcomes[0]).1.contains("was not created by a rehearsal"), "{outcomes:?}");
 }
 
 /// If the data directory is a mount point or a link, the copy is inside it. A run that archives the
@@ -422,15 +343,10 @@ async fn a_copy_in_the_data_directory_blocks_no_run() {
     let all = [copy.prepare(), vec![copy.start()]].concat();
     let outcomes = copy.apply(1, all).await;
     assert_eq!(outcomes, [done(true), done(true), done(true)]);
-    let archive = Action::ArchiveDataDir {
-        data_dir: data.clone(),
-        aside: format!("{data}.r1"),
-    };
+    let archive = Action::ArchiveDataDir { data_dir: data.clone(), aside: format!("{data}.r1") };
     assert_eq!(copy.apply(2, vec![archive]).await, [done(true)]);
     assert!(!Path::new(&format!("{data}/member")).exists());
-    let read = copy
-        .apply(3, vec![copy.read_back(revision, Some(keys))])
-        .await;
+    let read = copy.apply(3, vec![copy.read_back(revision, Some(keys))]).await;
     assert_eq!(read, [done(false)], "the copy goes on");
     let removed = copy.apply(4, vec![copy.action(Rehearsal::Remove)]).await;
     assert_eq!(removed, [done(true)]);

@@ -137,11 +137,7 @@ impl Member {
         cluster.shut_down(0);
         databases.push(fs::read(dir.join("snap/db")).unwrap());
         let wal = fs::read(dir.join("wal/0000000000000000-0000000000000000.wal")).unwrap();
-        Self {
-            cluster,
-            wal,
-            databases,
-        }
+        Self { cluster, wal, databases }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -159,10 +155,7 @@ impl Member {
     }
 
     fn spec(&self, lab: &Lab) -> MemberSpec {
-        MemberSpec {
-            host: lab.host.clone(),
-            ..self.cluster.specs().remove(0)
-        }
+        MemberSpec { host: lab.host.clone(), ..self.cluster.specs().remove(0) }
     }
 
     async fn read(&self, lab: &Lab, query: DiskQuery) -> StoredData {

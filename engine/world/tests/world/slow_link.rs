@@ -54,11 +54,7 @@ fn value(write: u64) -> Vec<u8> {
 }
 
 fn options(version: &str) -> ClusterOptions<'_> {
-    ClusterOptions {
-        version,
-        scheme: Scheme::Http,
-        ..ClusterOptions::default()
-    }
+    ClusterOptions { version, scheme: Scheme::Http, ..ClusterOptions::default() }
 }
 
 async fn client_of(cluster: &TestCluster) -> Client {
@@ -111,11 +107,7 @@ impl Member {
     async fn write(&self, count: u64) {
         for _ in 0..count {
             let write = self.writes.lock().unwrap().len() as u64;
-            let put = self
-                .client
-                .clone()
-                .put(key(write), value(write), None)
-                .await;
+            let put = self.client.clone().put(key(write), value(write), None).await;
             let revision = put.unwrap().header().unwrap().revision();
             self.writes.lock().unwrap().insert(revision, write);
         }
@@ -123,11 +115,7 @@ impl Member {
 
     async fn compact(&self, revision: i64) {
         let physical = Some(CompactionOptions::new().with_physical());
-        self.client
-            .clone()
-            .compact(revision, physical)
-            .await
-            .unwrap();
+        self.client.clone().compact(revision, physical).await.unwrap();
     }
 
     /// Waits until it has answered its first HashKV.
@@ -147,20 +135,12 @@ impl Member {
     async fn judge(&self, backup: &Path) -> i64 {
         let mut restored = TestCluster::prepare(&options(&self.version));
         let spec = restored.specs().remove(0);
-        let tool = if self.version.starts_with("3.4") {
-            "etcdctl"
-        } else {
-            "etcdutl"
-        };
+        let tool = if self.version.starts_with("3.4") { "etcdctl" } else { "etcdutl" };
         let restore = Command::new(restored.bin.join(tool))
             .args(["snapshot", "restore"])
             .arg(backup)
             .args(["--name", &spec.name, "--data-dir", &spec.data_dir])
-            .arg(format!(
-                "--initial-cluster={}={}",
-                spec.name,
-                spec.peer_url()
-            ))
+            .arg(format!("--initial-cluster={}={}", spec.name, spec.peer_url()))
             .arg(format!("--initial-advertise-peer-urls={}", spec.peer_url()))
             .output()
             .unwrap();
@@ -197,22 +177,14 @@ impl FarHost {
         let link = Proxy::start(sshd.port).await;
         link.limit_rate(SLOW);
         sshd.trust_host_key("host", link.port);
-        Self {
-            lab: Lab::with_connection(sshd.connection(link.port)),
-            link,
-            _sshd: sshd,
-        }
+        Self { lab: Lab::with_connection(sshd.connection(link.port)), link, _sshd: sshd }
     }
 
     /// Also returns the bytes that have crossed the link, and the lines that the step has printed.
     async fn back_up(&mut self, spec: &MemberSpec) -> (PathBuf, u64, Vec<String>) {
         let host = self.lab.host.clone();
-        let spec = MemberSpec {
-            host: host.clone(),
-            ..spec.clone()
-        };
-        self.lab
-            .update_settings(|settings| settings.members.insert(host.clone(), spec));
+        let spec = MemberSpec { host: host.clone(), ..spec.clone() };
+        self.lab.update_settings(|settings| settings.members.insert(host.clone(), spec));
         let request = ProbeRequest::default();
         self.lab.world.probe(&host, &request).await.unwrap();
 
@@ -228,10 +200,7 @@ impl FarHost {
             faults: Vec::new(),
             is_held: false,
         };
-        let order = Order {
-            timeout_ms: 120_000,
-            ..order("r1", vec![save])
-        };
+        let order = Order { timeout_ms: 120_000, ..order("r1", vec![save]) };
         let (outcomes, progress) = self.lab.apply_with_progress(order).await;
         assert_eq!(outcomes, Ok(vec![done(true)]));
         self.lab.world.disconnect().await;
@@ -274,10 +243,7 @@ async fn a_backup_travels_compressed_while_clients_write() {
         assert_eq!(lines, [""; 0], "{version}");
         let size = backup.metadata().unwrap().len();
         assert!(bytes < size / 2, "{version}: {bytes} of {size}");
-        assert_eq!(
-            Manifest::load(&backup).unwrap().proven_by_member,
-            Some(true)
-        );
+        assert_eq!(Manifest::load(&backup).unwrap().proven_by_member, Some(true));
         let revision = member.judge(&backup).await;
         assert!((before..member.revision()).contains(&revision));
     }
@@ -287,10 +253,7 @@ async fn a_backup_travels_compressed_while_clients_write() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_file_that_the_host_cannot_read_leaves_the_stream() {
     let member = Member::start(&versions()[0]).await;
-    let spec = MemberSpec {
-        data_dir: "/nonexistent".to_owned(),
-        ..member.spec().clone()
-    };
+    let spec = MemberSpec { data_dir: "/nonexistent".to_owned(), ..member.spec().clone() };
     let mut host = FarHost::start().await;
     let (backup, bytes, lines) = host.back_up(&spec).await;
     assert_eq!(
@@ -341,10 +304,7 @@ impl DatabaseFile for StagedFile {
             }
         }
         let part = &bytes[range.start as usize..range.end as usize];
-        copy.reopen()
-            .unwrap()
-            .write_all_at(part, range.start)
-            .unwrap();
+        copy.reopen().unwrap().write_all_at(part, range.start).unwrap();
         Ok(StreamDigest::default())
     }
 
@@ -381,10 +341,7 @@ impl StagedFile {
             held: None,
         };
         let file = Arc::new(self);
-        let shortcuts = Shortcuts {
-            file: Some(file.clone()),
-            ..Shortcuts::default()
-        };
+        let shortcuts = Shortcuts { file: Some(file.clone()), ..Shortcuts::default() };
         let members = Members::new(NoForward, CredentialFiles::default());
         // Only the choice of the route needs a slow link.
         let mut speed_up = |_, _| link.limit_rate(0);
@@ -398,11 +355,7 @@ impl StagedFile {
 async fn slow_link_to(member: &Member) -> Proxy {
     let spec = member.spec();
     let link = Proxy::start_to(
-        (
-            spec.address.parse::<std::net::IpAddr>().unwrap(),
-            spec.client_port,
-        )
-            .into(),
+        (spec.address.parse::<std::net::IpAddr>().unwrap(), spec.client_port).into(),
     )
     .await;
     // Bytes that arrive while a busy machine stalls the test count toward the link's sample.
@@ -431,18 +384,12 @@ async fn the_copy_outlasts_a_compaction_of_its_revision_and_a_defragmentation() 
             // etcd creates this file first, and then waits for the stream.
             let new_file = |name: std::ffi::OsString| name.to_string_lossy().starts_with("db.tmp");
             let dir = own.database().with_file_name("");
-            while !dir
-                .read_dir()
-                .unwrap()
-                .any(|file| new_file(file.unwrap().file_name()))
-            {
+            while !dir.read_dir().unwrap().any(|file| new_file(file.unwrap().file_name())) {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
         let link = slow_link_to(&member).await;
-        let result = StagedFile::after(&member, events)
-            .back_up(&member, &link)
-            .await;
+        let result = StagedFile::after(&member, events).back_up(&member, &link).await;
         assert_eq!(result, (before, None), "{version}");
         defragmentation.await.unwrap().await.unwrap().unwrap();
     }
@@ -459,14 +406,9 @@ async fn a_stream_that_has_ended_voids_the_copy() {
         own.has_hashed().await;
         own_link.cut();
     };
-    let (revision, unused) = StagedFile::after(&member, events)
-        .back_up(&member, &link)
-        .await;
+    let (revision, unused) = StagedFile::after(&member, events).back_up(&member, &link).await;
     assert_eq!(revision, member.revision());
-    assert_eq!(
-        unused.unwrap(),
-        "the member's stream ended while the file was copied"
-    );
+    assert_eq!(unused.unwrap(), "the member's stream ended while the file was copied");
 }
 
 #[runbook_test::needs(server)]
@@ -480,10 +422,7 @@ async fn a_copy_that_is_not_proven_is_not_used() {
     };
 
     // Verification can't see a changed value.
-    let damaged = StagedFile {
-        damages: Some(KEYS / 2),
-        ..StagedFile::after(&member, async {})
-    };
+    let damaged = StagedFile { damages: Some(KEYS / 2), ..StagedFile::after(&member, async {}) };
     let why = refusal(damaged).await;
     assert!(why.contains("differs from the member's data"), "{why}");
 
@@ -491,14 +430,8 @@ async fn a_copy_that_is_not_proven_is_not_used() {
     let old = member.cluster.dir.path().join("old.db");
     std::fs::copy(member.database(), &old).unwrap();
     member.cluster.etcdctl(0, &["user", "add", "new:password"]);
-    let outdated = StagedFile {
-        path: old,
-        ..StagedFile::after(&member, async {})
-    };
-    assert_eq!(
-        refusal(outdated).await,
-        "the file on its host isn't the member's current database"
-    );
+    let outdated = StagedFile { path: old, ..StagedFile::after(&member, async {}) };
+    assert_eq!(refusal(outdated).await, "the file on its host isn't the member's current database");
 
     // There is no HashKV at a compacted revision. That is known before the file arrives.
     member.compact(member.revision()).await;
@@ -514,10 +447,7 @@ async fn only_a_timeout_that_the_user_chose_ends_an_upload_that_makes_progress()
     let mut host = FarHost::start().await;
     host.lab.lock("r1").await;
     let source = host.lab.path("source");
-    File::create(&source)
-        .unwrap()
-        .set_len(u64::from(SLOW) * 10)
-        .unwrap();
+    File::create(&source).unwrap().set_len(u64::from(SLOW) * 10).unwrap();
     let upload = |lab: &Lab, step: usize| Order {
         step,
         timeout_ms: 5_000,

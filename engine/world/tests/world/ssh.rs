@@ -30,33 +30,15 @@ fn lines(file: &str) -> usize {
 #[tokio::test]
 async fn probes_orders_and_commands_share_a_connection() {
     let sshd = Sshd::start("");
-    let lab = Lab::with_connection(sshd.connection(sshd.port))
-        .locked("r1")
-        .await;
-    let facts = lab
-        .world
-        .probe(&lab.host, &ProbeRequest::default())
-        .await
-        .unwrap();
+    let lab = Lab::with_connection(sshd.connection(sshd.port)).locked("r1").await;
+    let facts = lab.world.probe(&lab.host, &ProbeRequest::default()).await.unwrap();
     assert!(!facts.boot_id.is_empty());
     let count = lab.path("count");
-    assert_eq!(
-        lab.apply(order("r1", vec![append_line(&count)]))
-            .await
-            .unwrap(),
-        [done(true)]
-    );
+    assert_eq!(lab.apply(order("r1", vec![append_line(&count)])).await.unwrap(), [done(true)]);
     // Another world with the same settings is like the operator's next command.
     let next = lab.new_world();
-    next.probe(&lab.host, &ProbeRequest::default())
-        .await
-        .unwrap();
-    assert_eq!(
-        sshd.log().matches("Accepted publickey").count(),
-        1,
-        "{}",
-        sshd.log()
-    );
+    next.probe(&lab.host, &ProbeRequest::default()).await.unwrap();
+    assert_eq!(sshd.log().matches("Accepted publickey").count(), 1, "{}", sshd.log());
     lab.world.disconnect().await;
     let socket_left = std::fs::read_dir(lab.path("c"))
         .unwrap()
@@ -71,8 +53,7 @@ async fn probes_orders_and_commands_share_a_connection() {
 async fn the_preferred_cipher_is_optional() {
     let sshd = Sshd::start("Ciphers aes256-ctr");
     let mut own = sshd.connection(sshd.port);
-    own.ssh_args
-        .extend(["-o".to_owned(), "Ciphers=aes256-ctr".to_owned()]);
+    own.ssh_args.extend(["-o".to_owned(), "Ciphers=aes256-ctr".to_owned()]);
     for connection in [sshd.connection(sshd.port), own] {
         let mut lab = Lab::with_connection(connection);
         lab.update_settings(|settings| settings.ciphers = Some("^aes128-gcm@openssh.com"));
@@ -86,17 +67,10 @@ async fn the_preferred_cipher_is_optional() {
 async fn ignores_noise_around_the_output() {
     let noise = "ForceCommand printf '\\033[2JWelcome!\\n'; echo to stderr >&2; eval \"$SSH_ORIGINAL_COMMAND\"; echo bye";
     let sshd = Sshd::start(noise);
-    let lab = Lab::with_connection(sshd.connection(sshd.port))
-        .locked("r1")
-        .await;
-    lab.world
-        .probe(&lab.host, &ProbeRequest::default())
-        .await
-        .unwrap();
+    let lab = Lab::with_connection(sshd.connection(sshd.port)).locked("r1").await;
+    lab.world.probe(&lab.host, &ProbeRequest::default()).await.unwrap();
     assert_eq!(
-        lab.apply(order("r1", vec![append_line(&lab.path("count"))]))
-            .await
-            .unwrap(),
+        lab.apply(order("r1", vec![append_line(&lab.path("count"))])).await.unwrap(),
         [done(true)]
     );
     lab.world.disconnect().await;
@@ -114,13 +88,8 @@ async fn reports_the_message_of_a_login_without_shell() {
     };
     assert!(detail.contains("This account is not available"), "{detail}");
     let began = Instant::now();
-    let refused = lab
-        .apply(order("r1", vec![append_line(&lab.path("count"))]))
-        .await;
-    assert!(
-        matches!(refused, Err(HostError::Garbled { .. })),
-        "{refused:?}"
-    );
+    let refused = lab.apply(order("r1", vec![append_line(&lab.path("count"))])).await;
+    assert!(matches!(refused, Err(HostError::Garbled { .. })), "{refused:?}");
     time_limit::time_limit(began, 5000);
     lab.world.disconnect().await;
 }
@@ -140,10 +109,7 @@ async fn f33_refuses_a_changed_host_key() {
     assert!(!sshd.log().contains("Accepted"), "{}", sshd.log());
     std::fs::remove_file(sshd.known_hosts()).unwrap();
     let unknown = lab.world.probe(&lab.host, &ProbeRequest::default()).await;
-    assert!(
-        matches!(unknown, Err(HostError::HostKey { .. })),
-        "{unknown:?}"
-    );
+    assert!(matches!(unknown, Err(HostError::HostKey { .. })), "{unknown:?}");
 }
 
 #[runbook_test::needs(server)]
@@ -151,9 +117,8 @@ async fn f33_refuses_a_changed_host_key() {
 async fn distinguishes_refused_logins_and_closed_ports() {
     let sshd = Sshd::start("");
     let mut connection = sshd.connection(sshd.port);
-    connection.private_key_file = connection
-        .private_key_file
-        .map(|key| key.replace("/user", "/other"));
+    connection.private_key_file =
+        connection.private_key_file.map(|key| key.replace("/user", "/other"));
     connection.user = Some("root".into());
     let lab = Lab::with_connection(connection);
     let refused = lab.world.probe(&lab.host, &ProbeRequest::default()).await;
@@ -173,18 +138,11 @@ async fn distinguishes_refused_logins_and_closed_ports() {
 #[tokio::test]
 async fn retries_when_sshd_drops_connections() {
     let sshd = Sshd::start("MaxStartups 1");
-    let labs: Vec<Lab> = (0..4)
-        .map(|_| Lab::with_connection(sshd.connection(sshd.port)))
-        .collect();
+    let labs: Vec<Lab> = (0..4).map(|_| Lab::with_connection(sshd.connection(sshd.port))).collect();
     let mut set = tokio::task::JoinSet::new();
     for lab in &labs {
         let (world, host) = (lab.world.clone(), lab.host.clone());
-        set.spawn(async move {
-            world
-                .probe(&host, &ProbeRequest::default())
-                .await
-                .map(|_| ())
-        });
+        set.spawn(async move { world.probe(&host, &ProbeRequest::default()).await.map(|_| ()) });
     }
     assert_eq!(set.join_all().await, [Ok(()), Ok(()), Ok(()), Ok(())]);
     for lab in &labs {
@@ -199,9 +157,7 @@ async fn f01_f02_f03_survives_cut_connections() {
     let sshd = Sshd::start("");
     let proxy = Proxy::start(sshd.port).await;
     sshd.trust_host_key("host", proxy.port);
-    let lab = Lab::with_connection(sshd.connection(proxy.port))
-        .locked("r1")
-        .await;
+    let lab = Lab::with_connection(sshd.connection(proxy.port)).locked("r1").await;
     let two = |file: &str| vec![append_line(file), append_line(file)];
     let apply = async |step: i64, count: &str| {
         let step = usize::try_from(step).unwrap();
@@ -259,9 +215,7 @@ async fn f02_finds_the_receipt_after_a_lost_connection() {
     let sshd = Sshd::start("");
     let proxy = Proxy::start(sshd.port).await;
     sshd.trust_host_key("host", proxy.port);
-    let mut lab = Lab::with_connection(sshd.connection(proxy.port))
-        .locked("r1")
-        .await;
+    let mut lab = Lab::with_connection(sshd.connection(proxy.port)).locked("r1").await;
     lab.update_settings(|settings| settings.reconnect_s = 1);
     let (count, go) = (lab.path("count"), lab.path("go"));
     let script = format!("echo x >>{count}; while [ ! -e {go} ]; do sleep 0.02; done");
@@ -303,31 +257,19 @@ async fn f04_detects_a_frozen_connection() {
     let sshd = Sshd::start("");
     let proxy = Proxy::start(sshd.port).await;
     sshd.trust_host_key("host", proxy.port);
-    let mut lab = Lab::with_connection(sshd.connection(proxy.port))
-        .locked("r1")
-        .await;
+    let mut lab = Lab::with_connection(sshd.connection(proxy.port)).locked("r1").await;
     lab.world.disconnect().await;
     lab.update_settings(|settings| (settings.reconnect_s, settings.alive_interval_s) = (1, 1));
-    lab.world
-        .probe(&lab.host, &ProbeRequest::default())
-        .await
-        .unwrap();
+    lab.world.probe(&lab.host, &ProbeRequest::default()).await.unwrap();
     proxy.freeze();
     let began = Instant::now();
-    let order = Order {
-        timeout_ms: 60_000,
-        ..order("r1", vec![append_line(&lab.path("count"))])
-    };
+    let order = Order { timeout_ms: 60_000, ..order("r1", vec![append_line(&lab.path("count"))]) };
     let outcomes = lab.apply(order).await;
     assert!(
         !matches!(&outcomes, Ok(o) if o.iter().any(|o| matches!(o, Outcome::Done { .. }))),
         "{outcomes:?}"
     );
-    assert!(
-        began.elapsed() < Duration::from_secs(30),
-        "{:?}",
-        began.elapsed()
-    );
+    assert!(began.elapsed() < Duration::from_secs(30), "{:?}", began.elapsed());
     lab.world.disconnect().await;
 }
 
@@ -337,13 +279,10 @@ async fn resumes_an_interrupted_upload() {
     let sshd = Sshd::start("");
     let proxy = Proxy::start(sshd.port).await;
     sshd.trust_host_key("host", proxy.port);
-    let lab = Lab::with_connection(sshd.connection(proxy.port))
-        .locked("r1")
-        .await;
+    let lab = Lab::with_connection(sshd.connection(proxy.port)).locked("r1").await;
     let source = lab.path("source");
-    let big: Vec<u8> = (0..8_000_000_u32)
-        .map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8)
-        .collect();
+    let big: Vec<u8> =
+        (0..8_000_000_u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
     std::fs::write(&source, &big).unwrap();
     proxy.cut_after(5_000_000, false);
     let upload = Action::Upload {
@@ -359,17 +298,11 @@ async fn resumes_an_interrupted_upload() {
         bump: None,
     };
     let before = proxy.bytes_passed();
-    assert_eq!(
-        lab.apply(order("r1", vec![upload])).await,
-        Ok(vec![done(true)])
-    );
+    assert_eq!(lab.apply(order("r1", vec![upload])).await, Ok(vec![done(true)]));
     assert_eq!(std::fs::read(lab.path("dest")).unwrap(), big);
     assert!(proxy.bytes_left() < 0, "nothing was cut");
     let passed = proxy.bytes_passed() - before;
-    assert!(
-        passed < 12_000_000,
-        "{passed} bytes for a file of 8,000,000"
-    );
+    assert!(passed < 12_000_000, "{passed} bytes for a file of 8,000,000");
     lab.world.disconnect().await;
 }
 
@@ -385,9 +318,7 @@ async fn f34_rejects_hostile_addresses() {
         matches!(&refused, Err(HostError::Unreachable { detail, .. }) if detail.contains("plain word")),
         "{refused:?}"
     );
-    let refused = lab
-        .world
-        .lock(&lab.host, "c", &hosts::lock_facts("r"), &Default::default())
-        .await;
+    let refused =
+        lab.world.lock(&lab.host, "c", &hosts::lock_facts("r"), &Default::default()).await;
     assert!(refused.is_err());
 }

@@ -19,10 +19,7 @@ async fn a_test_that_has_passed_runs_again_when_its_input_changes() {
         unit: "etcd".to_owned(),
         tests: vec![HostTest {
             subject: Subject::Unit,
-            test: Test::Program {
-                path: path.clone(),
-                flags: Vec::new(),
-            },
+            test: Test::Program { path: path.clone(), flags: Vec::new() },
             inputs: vec![path.clone()],
         }],
         ..TestRequest::default()

@@ -32,10 +32,9 @@ impl Containers {
         let is_undecided =
             facts.container_obstacle.is_some() && view.specs[host].container.is_none();
         let chosen: Vec<_> = match &facts.container {
-            Some(own) => clusters
-                .iter()
-                .filter(|names| names.contains(&own.container.name))
-                .collect(),
+            Some(own) => {
+                clusters.iter().filter(|names| names.contains(&own.container.name)).collect()
+            }
             // An application's own etcd is alone.
             None if is_undecided && clusters.concat().len() > 1 => {
                 clusters.iter().filter(|names| names.len() > 1).collect()
@@ -45,28 +44,18 @@ impl Containers {
         let [chosen] = chosen[..] else {
             return Err(Failure::with_message(
                 exit::UNREACHABLE,
-                format!(
-                    "{host} has the containers of several clusters: {}",
-                    listed(clusters)
-                ),
+                format!("{host} has the containers of several clusters: {}", listed(clusters)),
                 "name one container of your cluster: `-e etcd_container=NAME`".to_owned(),
             ));
         };
-        let others: Vec<_> = clusters
-            .iter()
-            .filter(|names| *names != chosen)
-            .cloned()
-            .collect();
+        let others: Vec<_> = clusters.iter().filter(|names| *names != chosen).cloned().collect();
         if !others.is_empty() {
             eprintln!(
                 "Left out, because they aren't in this cluster: {}. To adopt one of them instead, pass `-e etcd_container=NAME`.",
                 listed(&others)
             );
         }
-        Ok((chosen.len() > 1).then(|| Self {
-            host: host.clone(),
-            names: chosen.clone(),
-        }))
+        Ok((chosen.len() > 1).then(|| Self { host: host.clone(), names: chosen.clone() }))
     }
 
     /// A request with one host for each container. `base` has the command's other options.
@@ -77,11 +66,7 @@ impl Containers {
             "etcd_container": "{{ inventory_hostname }}",
         });
         request.inventory.inventory = vec![format!("{},", self.names.join(","))];
-        request
-            .inventory
-            .variables
-            .extra
-            .push(variables.to_string());
+        request.inventory.variables.extra.push(variables.to_string());
         // No other hosts are searched for: they would get these variables, too.
         request.inventory.limit = Some("all".to_owned());
         request

@@ -16,11 +16,7 @@ use super::containers;
 pub(super) const NAME: &str = "etcd_name";
 
 /// A host that is added to the group later must not get these values from its only member.
-const ADDRESSES: [&str; 3] = [
-    "etcd_address",
-    "etcd_nat_listen_address",
-    "etcd_peer_address",
-];
+const ADDRESSES: [&str; 3] = ["etcd_address", "etcd_nat_listen_address", "etcd_peer_address"];
 
 /// The members, with the found variables that are written.
 fn adopted(view: &View) -> BTreeMap<HostName, MemberSpec> {
@@ -30,9 +26,7 @@ fn adopted(view: &View) -> BTreeMap<HostName, MemberSpec> {
         adopted
     };
     let specs = view.specs.iter();
-    specs
-        .map(|(host, spec)| (host.clone(), adopt(spec)))
-        .collect()
+    specs.map(|(host, spec)| (host.clone(), adopt(spec))).collect()
 }
 
 /// An inventory that describes the view's members. `address` is that of their host, if they share one.
@@ -42,9 +36,7 @@ pub fn whole_inventory(
     address: Option<&HostName>,
 ) -> String {
     let mut members = adopted(view);
-    members
-        .values_mut()
-        .for_each(containers::add_container_variable);
+    members.values_mut().for_each(containers::add_container_variable);
     let Variables { shared, mut own } = found_variables(&members);
     let mut hosts = String::new();
     for (host, spec) in &members {
@@ -97,15 +89,9 @@ pub fn missing_parts(view: &View, request: &ClusterRequest) -> String {
 
 /// A comment for each value that was found on a member's host and isn't in the text `shared`.
 fn own_sources(spec: &MemberSpec, shared: &str) -> String {
-    let own = spec
-        .found
-        .iter()
-        .filter(|variable| !shared.contains(&format!("\n{variable}=")));
+    let own = spec.found.iter().filter(|variable| !shared.contains(&format!("\n{variable}=")));
     own.filter_map(|variable| {
-        Some(format!(
-            "# {variable}: {}\n",
-            escape(spec.origins.get(variable)?)
-        ))
+        Some(format!("# {variable}: {}\n", escape(spec.origins.get(variable)?)))
     })
     .collect()
 }
@@ -128,10 +114,7 @@ fn found_variables(members: &BTreeMap<HostName, MemberSpec>) -> Variables<'_> {
     let mut shared = String::new();
     let mut own: BTreeMap<&HostName, String> = BTreeMap::new();
     for variable in found {
-        let values: BTreeSet<_> = members
-            .values()
-            .map(|spec| spec.found_value(variable))
-            .collect();
+        let values: BTreeSet<_> = members.values().map(|spec| spec.found_value(variable)).collect();
         let everywhere = members.values().all(|spec| spec.found.contains(variable));
         let is_of_one_host = members.len() == 1 && ADDRESSES.contains(&variable.as_str());
         if everywhere
@@ -144,19 +127,15 @@ fn found_variables(members: &BTreeMap<HostName, MemberSpec>) -> Variables<'_> {
             let _ = writeln!(shared, "# {}\n{variable}={value}", escape(source));
             continue;
         }
-        for (host, spec) in members
-            .iter()
-            .filter(|(_, spec)| spec.found.contains(variable))
-        {
+        for (host, spec) in members.iter().filter(|(_, spec)| spec.found.contains(variable)) {
             let value = quoted(&spec.found_value(variable));
             let _ = write!(own.entry(host).or_default(), " {variable}={value}");
         }
     }
     for (host, spec) in members {
-        for (variable, path) in [
-            ("etcd_client_cert", &spec.client_cert),
-            ("etcd_client_key", &spec.client_key),
-        ] {
+        for (variable, path) in
+            [("etcd_client_cert", &spec.client_cert), ("etcd_client_key", &spec.client_key)]
+        {
             if let (Some(path), None) = (path, spec.origins.get(variable)) {
                 let _ = write!(own.entry(host).or_default(), " {variable}={}", quoted(path));
             }
@@ -171,23 +150,14 @@ fn login(connection: &ConnectionOptions) -> String {
     let variables = [
         ("ansible_user", connection.user.clone()),
         ("ansible_ssh_private_key_file", key),
-        (
-            "ansible_become",
-            connection.r#become.then(|| "true".to_owned()),
-        ),
+        ("ansible_become", connection.r#become.then(|| "true".to_owned())),
         ("ansible_become_user", connection.become_user.clone()),
         ("ansible_connection", connection.transport.clone()),
-        (
-            "ansible_ssh_common_args",
-            connection.ssh_common_args.clone(),
-        ),
+        ("ansible_ssh_common_args", connection.ssh_common_args.clone()),
         ("ansible_ssh_extra_args", connection.ssh_extra_args.clone()),
     ];
-    let set = variables
-        .into_iter()
-        .filter_map(|(name, value)| Some((name, value?)));
-    set.map(|(name, value)| format!("{name}={}\n", quoted(&value)))
-        .collect()
+    let set = variables.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    set.map(|(name, value)| format!("{name}={}\n", quoted(&value))).collect()
 }
 
 /// A value as an INI inventory reads it.
@@ -199,9 +169,7 @@ pub fn quoted(value: &str) -> String {
 }
 
 pub(super) fn is_safe(value: &str) -> bool {
-    value
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || "_-./:@%+,".contains(c))
+    value.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:@%+,".contains(c))
 }
 
 fn is_plain(name: &str) -> bool {
@@ -221,16 +189,10 @@ mod tests {
             name: "x ansible_ssh_common_args=-oProxyCommand=id".to_owned(),
             ..MemberSpec::default()
         };
-        let view = View {
-            specs: BTreeMap::from([(host, spec)]),
-            ..View::default()
-        };
+        let view = View { specs: BTreeMap::from([(host, spec)]), ..View::default() };
         let request = ClusterRequest::offline(Default::default(), "etcd");
         let text = whole_inventory(&view, &request, None);
-        assert_eq!(
-            text,
-            "[etcd]\n10.0.0.11 ansible_host=10.0.0.11\n\n[etcd:vars]\n"
-        );
+        assert_eq!(text, "[etcd]\n10.0.0.11 ansible_host=10.0.0.11\n\n[etcd:vars]\n");
     }
 
     #[test]

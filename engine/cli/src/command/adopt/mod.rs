@@ -98,21 +98,14 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
         None => args.cluster(own.clone()),
     };
     let mut view = observe_cluster(&known, context)?;
-    let containers = if own.is_empty() {
-        Containers::find(&view)?
-    } else {
-        None
-    };
+    let containers = if own.is_empty() { Containers::find(&view)? } else { None };
     if let Some(containers) = &containers {
         known = containers.request(&known);
         view = observe_cluster(&known, context)?;
     }
     check_found(&view, &known, context)?;
     if pods.is_none() && own.is_empty() && !view.platform().has_own_host() {
-        return Err(Failure::usage(
-            "pods have no address to adopt",
-            "pass `--statefulset NAME`",
-        ));
+        return Err(Failure::usage("pods have no address to adopt", "pass `--statefulset NAME`"));
     }
     let address = containers.as_ref().map(|containers| &containers.host);
     let text = match &pods {
@@ -126,10 +119,7 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
     };
     let mut inventory = own.clone();
     if text.is_empty() {
-        eprintln!(
-            "{}: lacks nothing, so nothing was written\n",
-            own.join(", ")
-        );
+        eprintln!("{}: lacks nothing, so nothing was written\n", own.join(", "));
     } else {
         if let Some(existing) = read_existing(out)? {
             return compare(&existing, &text, out);
@@ -145,12 +135,8 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
     }
     let examined = examine(&cluster, Depth::Quick, context)?;
     // Without this line, the name depends on which files are next to the inventory.
-    if let Some(member) = examined
-        .view
-        .specs
-        .values()
-        .next()
-        .filter(|_| own.is_empty() && !text.contains(CLUSTER))
+    if let Some(member) =
+        examined.view.specs.values().next().filter(|_| own.is_empty() && !text.contains(CLUSTER))
     {
         write(out, &format!("{text}{CLUSTER}{}\n", member.cluster))?;
     }
@@ -167,16 +153,13 @@ const CLUSTER: &str = "etcd_cluster=";
 /// An inventory without the cluster's name, which the hosts don't decide.
 fn read_existing(path: &Path) -> Result<Option<String>, Failure> {
     match limited::read_text(path, limited::INVENTORY) {
-        Ok(text) => Ok(Some(
-            text.split_inclusive('\n')
-                .filter(|line| !line.starts_with(CLUSTER))
-                .collect(),
-        )),
+        Ok(text) => {
+            Ok(Some(text.split_inclusive('\n').filter(|line| !line.starts_with(CLUSTER)).collect()))
+        }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Failure::input(
-            format!("cannot read `{}`: {error}", path.display()),
-            None,
-        )),
+        Err(error) => {
+            Err(Failure::input(format!("cannot read `{}`: {error}", path.display()), None))
+        }
     }
 }
 
@@ -193,10 +176,7 @@ fn check_found(view: &View, cluster: &ClusterRequest, context: &Context) -> Resu
         matches!(probe, MemberProbe::Silent { cause, .. } if cause.is_about_member())
             || matches!(
                 view.hosts.get(host),
-                Some(Err(HostError::Kubectl {
-                    fault: KubectlFault::NotFound,
-                    ..
-                }))
+                Some(Err(HostError::Kubectl { fault: KubectlFault::NotFound, .. }))
             )
     };
     if view.platform().is_orchestrated() && view.cluster.members.iter().all(is_out_of_order) {
@@ -233,10 +213,7 @@ fn show_runbooks(cluster: &ClusterRequest, view: &View, context: &Context) -> Re
         context.warn_about([&denial as &dyn Diagnostic]);
         return Ok(());
     }
-    print(&format!(
-        "\n{}",
-        runbook_table(&plan_all(cluster, view, context)?)
-    ))?;
+    print(&format!("\n{}", runbook_table(&plan_all(cluster, view, context)?)))?;
     let mut hosts = view.specs.keys();
     if let Some(tool) = hosts.find_map(|host| view.installation_on_host(host)?.tool()) {
         print(&format!(
@@ -249,10 +226,7 @@ fn show_runbooks(cluster: &ClusterRequest, view: &View, context: &Context) -> Re
 
 /// Without a member's settings, the inventory would describe it with defaults.
 fn check_readable(view: &View) -> Result<(), Failure> {
-    let mut installations = view
-        .specs
-        .keys()
-        .filter_map(|host| view.installation_on_host(host));
+    let mut installations = view.specs.keys().filter_map(|host| view.installation_on_host(host));
     match installations.any(|found| found.unreadable_settings().is_some()) {
         true => Err(Failure::with_message(
             exit::UNREACHABLE,
@@ -265,11 +239,7 @@ fn check_readable(view: &View) -> Result<(), Failure> {
 
 /// An inventory of one host would hide that the member may have peers.
 fn check_whole(view: &View, cluster: &ClusterRequest) -> Result<(), Failure> {
-    let Some(other) = view
-        .other_cluster
-        .as_ref()
-        .filter(|other| !other.is_proven())
-    else {
+    let Some(other) = view.other_cluster.as_ref().filter(|other| !other.is_proven()) else {
         return Ok(());
     };
     let all = format!("{} {}", other.outsider, other.addresses.join(" "));
@@ -289,8 +259,7 @@ fn check_whole(view: &View, cluster: &ClusterRequest) -> Result<(), Failure> {
 /// Why no inventory can be written, with the exit code.
 fn obstacle(view: &View) -> Option<(u8, &'static str)> {
     let shows_settings = |host| {
-        view.installation_on_host(host)
-            .is_some_and(|found| found.current_settings().is_some())
+        view.installation_on_host(host).is_some_and(|found| found.current_settings().is_some())
     };
     if view.member_list().is_none() && !view.specs.keys().any(shows_settings) {
         return Some((
@@ -309,12 +278,12 @@ fn own_inventory(args: &AdoptArgs, context: &Context) -> Result<Vec<String>, Fai
         return Ok(args.inventory.clone());
     }
     let settings = ansible::read_settings(&args.variables.options(), context)?;
-    Some(ansible::default_inventories(&settings))
-        .filter(|found| !found.is_empty())
-        .ok_or_else(|| {
+    Some(ansible::default_inventories(&settings)).filter(|found| !found.is_empty()).ok_or_else(
+        || {
             let help = "pass the ADDRESS of a member's host, or your inventory with `-i INV`";
             Failure::with_message(exit::USAGE, "no cluster given", help.to_owned())
-        })
+        },
+    )
 }
 
 fn compare(existing: &str, found: &str, file: &Path) -> CommandResult {
@@ -343,10 +312,7 @@ fn runbook_table(started: &BTreeMap<&str, Readiness>) -> String {
                 String::new()
             }
         };
-        [
-            (*name).to_owned(),
-            console::truncate_str(&why, REASON_LENGTH, "...").into_owned(),
-        ]
+        [(*name).to_owned(), console::truncate_str(&why, REASON_LENGTH, "...").into_owned()]
     };
     let rows: Vec<_> = started.iter().map(cells).collect();
     for ((name, start), line) in started.iter().zip(runbook_text::table::lines(&rows)) {
@@ -363,11 +329,7 @@ fn runbook_table(started: &BTreeMap<&str, Readiness>) -> String {
     }
     let mut text = format!("These runbooks work now:\n  {}\n", now.join(", "));
     if !later.is_empty() {
-        let _ = writeln!(
-            text,
-            "These work once quorum is lost:\n  {}",
-            later.join(", ")
-        );
+        let _ = writeln!(text, "These work once quorum is lost:\n  {}", later.join(", "));
     }
     if !unplanned.is_empty() {
         let _ = writeln!(
@@ -390,9 +352,6 @@ mod tests {
     fn a_runbook_that_needs_a_parameter_is_not_listed_as_refused() {
         let needs = Readiness::NeedsParameters(vec!["to".to_owned()]);
         let text = runbook_table(&[("backup", Readiness::Now), ("move-data", needs)].into());
-        assert!(
-            text.ends_with("a parameter:\n  move-data (`to`)\n"),
-            "{text}"
-        );
+        assert!(text.ends_with("a parameter:\n  move-data (`to`)\n"), "{text}");
     }
 }

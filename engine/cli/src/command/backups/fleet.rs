@@ -26,21 +26,16 @@ use crate::ui::output::stdout_style;
 const VERIFY_PARALLEL: u16 = 10;
 
 pub fn list(args: &ListArgs, context: &Context) -> CommandResult {
-    let outcomes = each(
-        &args.fleet.selection(),
-        &args.cluster,
-        context,
-        |cluster, context| {
-            let stored = list_backups(cluster, context)?;
-            Ok(match args.format {
-                Format::Json => ClusterRow {
-                    json: to_json(&stored.listing, &stored.proven),
-                    ..ClusterRow::default()
-                },
-                Format::Table => summary(&stored),
-            })
-        },
-    )?;
+    let outcomes = each(&args.fleet.selection(), &args.cluster, context, |cluster, context| {
+        let stored = list_backups(cluster, context)?;
+        Ok(match args.format {
+            Format::Json => ClusterRow {
+                json: to_json(&stored.listing, &stored.proven),
+                ..ClusterRow::default()
+            },
+            Format::Table => summary(&stored),
+        })
+    })?;
     match args.format {
         Format::Json => outcomes.print_json("listing"),
         Format::Table => outcomes.print_table(&["BACKUPS", "NEWEST", "STORED", "REHEARSED"]),
@@ -50,10 +45,7 @@ pub fn list(args: &ListArgs, context: &Context) -> CommandResult {
 pub fn verify(args: &VerifyArgs, context: &Context) -> CommandResult {
     let mut selection = args.fleet.selection();
     selection.parallel.get_or_insert(VERIFY_PARALLEL);
-    let style = Style {
-        color: false,
-        ..stdout_style()
-    };
+    let style = Style { color: false, ..stdout_style() };
     let outcomes = each(&selection, &args.cluster, context, |cluster, context| {
         let mut verdicts = Vec::new();
         let mut on_valid = |backup: &Backup, gaps: &[Gap]| {
@@ -62,35 +54,20 @@ pub fn verify(args: &VerifyArgs, context: &Context) -> CommandResult {
         };
         let damaged = verify_backups(cluster, args.name(), &mut on_valid, context)?;
         verdicts.extend(damaged.iter().map(|backup| damaged_line(backup, style)));
-        let code = if damaged.is_empty() {
-            exit::OK
-        } else {
-            exit::BAD_INPUT
-        };
+        let code = if damaged.is_empty() { exit::OK } else { exit::BAD_INPUT };
         Ok(ClusterRow {
             details: verdicts.join("\n") + "\n",
-            ..ClusterRow::new(
-                code,
-                verdicts.last().map_or("there is no backup", String::as_str),
-            )
+            ..ClusterRow::new(code, verdicts.last().map_or("there is no backup", String::as_str))
         })
     })?;
     outcomes.print_table(&[])
 }
 
 pub fn prune(args: &PruneArgs, context: &Context) -> CommandResult {
-    let outcomes = each(
-        &args.fleet.selection(),
-        &args.cluster,
-        context,
-        |cluster, context| {
-            let pruned = prune_backups(cluster, args.options(), context)?;
-            Ok(ClusterRow::new(
-                exit::OK,
-                pruned_total(&pruned, args.verb()),
-            ))
-        },
-    )?;
+    let outcomes = each(&args.fleet.selection(), &args.cluster, context, |cluster, context| {
+        let pruned = prune_backups(cluster, args.options(), context)?;
+        Ok(ClusterRow::new(exit::OK, pruned_total(&pruned, args.verb())))
+    })?;
     outcomes.print_table(&[])
 }
 
@@ -103,10 +80,7 @@ fn each(
     let mut fleet = Fleet::read(selection, &given.request(), context)?;
     // No host is contacted.
     fleet.workers.per_machine = usize::MAX;
-    Ok(Outcomes::new(
-        fleet.each(|cluster, context| work(&cluster.request, context)),
-        |row| row,
-    ))
+    Ok(Outcomes::new(fleet.each(|cluster, context| work(&cluster.request, context)), |row| row))
 }
 
 fn summary(stored: &StoredBackups) -> ClusterRow {
@@ -116,10 +90,7 @@ fn summary(stored: &StoredBackups) -> ClusterRow {
     let proof = last_in_store(&stored.proven, &stored.store);
     let note = match listing.unusable.len() {
         0 if latest.is_none() => "there is no backup".to_owned(),
-        0 if latest
-            .and_then(|latest| listing.fell_from(latest))
-            .is_some() =>
-        {
+        0 if latest.and_then(|latest| listing.fell_from(latest)).is_some() => {
             "the newest is suspect: it lacks writes of an earlier one".to_owned()
         }
         0 => String::new(),
@@ -127,20 +98,9 @@ fn summary(stored: &StoredBackups) -> ClusterRow {
     };
     let cells = vec![
         listing.backups.len().to_string(),
-        ago(latest
-            .and_then(|manifest| manifest.taken_at())
-            .map(Timestamp::as_second)),
-        bytes(
-            listing
-                .backups
-                .iter()
-                .map(|backup| backup.stored.size)
-                .sum(),
-        ),
+        ago(latest.and_then(|manifest| manifest.taken_at()).map(Timestamp::as_second)),
+        bytes(listing.backups.iter().map(|backup| backup.stored.size).sum()),
         ago(proof.map(|(_, proof)| proof.at)),
     ];
-    ClusterRow {
-        cells,
-        ..ClusterRow::new(exit::OK, note)
-    }
+    ClusterRow { cells, ..ClusterRow::new(exit::OK, note) }
 }

@@ -25,11 +25,8 @@ pub(super) fn table(listing: &Listing) -> String {
             machines,
         ]
     };
-    let mut rows = vec![
-        ["TIMELINE", "BACKUPS", "FIRST", "LAST", "MACHINES"]
-            .map(str::to_owned)
-            .to_vec(),
-    ];
+    let mut rows =
+        vec![["TIMELINE", "BACKUPS", "FIRST", "LAST", "MACHINES"].map(str::to_owned).to_vec()];
     rows.extend(timelines.iter().map(row));
     format!("\n{}", super::fitted_table(rows, &["FIRST"]))
 }

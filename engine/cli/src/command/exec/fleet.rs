@@ -65,10 +65,7 @@ impl ExecFleetArgs {
                 ),
             ));
         }
-        let given = [
-            ("--spread", self.spread.is_some()),
-            ("--skip", !self.skip.skip.is_empty()),
-        ];
+        let given = [("--spread", self.spread.is_some()), ("--skip", !self.skip.skip.is_empty())];
         self.clusters.is_used_with(&given)?;
         self.clusters.is_used()
     }
@@ -104,10 +101,7 @@ pub fn run(args: &ExecArgs, context: &Context) -> CommandResult {
     let request = FleetRequest {
         runbook: &given,
         fleet: &args.fleet.clusters.selection(),
-        waves: &WaveOptions {
-            skip: args.fleet.skip.skip.clone(),
-            ..WaveOptions::default()
-        },
+        waves: &WaveOptions { skip: args.fleet.skip.skip.clone(), ..WaveOptions::default() },
         valid_ms: (!args.dry_run).then_some(UNSAVED_VALID_MS),
     };
     let mut planned = request.plan(context)?;
@@ -145,13 +139,7 @@ pub fn run_saved(args: &ExecArgs, file: FleetFile, context: &Context) -> Command
     check_digest(args.digest.as_deref(), &file.digest)?;
     let given = args.common.request();
     if args.dry_run && args.plan_format() != PlanFormat::Human {
-        print_fleet_file(
-            file,
-            &given,
-            args.plan_format(),
-            args.common.detail(),
-            context,
-        )?;
+        print_fleet_file(file, &given, args.plan_format(), args.common.detail(), context)?;
         return Ok(exit::OK);
     }
     if given.inventory.is_on_command_line() || args.fleet.clusters.names_a_fleet() {
@@ -185,10 +173,7 @@ pub fn run_saved(args: &ExecArgs, file: FleetFile, context: &Context) -> Command
 
 fn refuse_spread(args: &ExecArgs) -> Result<(), Failure> {
     match args.fleet.spread {
-        Some(_) => Err(Failure::usage(
-            "only backups can be spread over time",
-            "omit --spread",
-        )),
+        Some(_) => Err(Failure::usage("only backups can be spread over time", "omit --spread")),
         None => Ok(()),
     }
 }

@@ -62,10 +62,9 @@ impl ExecArgs {
                 "jsonl is the format of a run's events, and a dry run has no events",
                 "`--format json` prints the plan",
             ),
-            ExecFormat::Quiet | ExecFormat::Plain | ExecFormat::Jsonl if self.quiet => (
-                "the output format is given twice",
-                "use either --format or -q",
-            ),
+            ExecFormat::Quiet | ExecFormat::Plain | ExecFormat::Jsonl if self.quiet => {
+                ("the output format is given twice", "use either --format or -q")
+            }
             _ => return Ok(()),
         };
         Err(Failure::with_message(exit::USAGE, message, help.to_owned()))

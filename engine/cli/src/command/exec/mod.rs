@@ -94,10 +94,7 @@ impl ExecArgs {
     pub fn request(&self, context: &Context) -> Result<RunbookRequest, Failure> {
         let mut request = self.common.request();
         if self.stateful_set.is_given() {
-            request.inventory = self
-                .stateful_set
-                .request(request.cluster(), context)?
-                .inventory;
+            request.inventory = self.stateful_set.request(request.cluster(), context)?.inventory;
             request.inventory.variables.has_parameters = false;
         }
         Ok(request)
@@ -118,18 +115,12 @@ impl ExecArgs {
     }
 
     fn failure_page<'a>(&self, request: &'a RunbookRequest) -> FailurePage<'a> {
-        FailurePage {
-            runbook: &request.runbook,
-            format: self.plan_format(),
-        }
+        FailurePage { runbook: &request.runbook, format: self.plan_format() }
     }
 
     fn start_options(&self) -> StartOptions<'_> {
         StartOptions {
-            questions: Questions {
-                before_changes: !self.yes,
-                before_each_step: self.step,
-            },
+            questions: Questions { before_changes: !self.yes, before_each_step: self.step },
             first_step: self.start_at_step.as_deref(),
         }
     }
@@ -167,10 +158,7 @@ pub fn run(args: &ExecArgs, context: &Context) -> CommandResult {
     if args.digest.is_some() {
         return Err(Failure::with_message(
             exit::USAGE,
-            format!(
-                "`{}` isn't a saved plan, so it has no digest",
-                args.common.runbook
-            ),
+            format!("`{}` isn't a saved plan, so it has no digest", args.common.runbook),
             format!(
                 "save a plan with {plan}, then run it with {exec}",
                 plan = PLAN.with("... -o FILE"),
@@ -190,9 +178,7 @@ pub fn run(args: &ExecArgs, context: &Context) -> CommandResult {
     }
 
     let refusals = Refusals {
-        request: &args
-            .failure_page(&request)
-            .unless_ok(with_all_members(&request, context))?,
+        request: &args.failure_page(&request).unless_ok(with_all_members(&request, context))?,
         command: args.command(),
         context,
     };
@@ -214,28 +200,21 @@ fn run_runbook(args: &ExecArgs, request: &RunbookRequest, context: &Context) -> 
     if last.is_later {
         args.start_at_step = None;
     }
-    let refusals = Refusals {
-        request: &last.request,
-        command: args.command(),
-        context: &last.context,
-    };
+    let refusals =
+        Refusals { request: &last.request, command: args.command(), context: &last.context };
     refusals.advise_on(|| Ok(last.result?.exit_code()))
 }
 
 fn dry_run(args: &ExecArgs, refusals: &Refusals<'_>) -> CommandResult {
-    let Refusals {
-        request, context, ..
-    } = refusals;
+    let Refusals { request, context, .. } = refusals;
     let page = args.failure_page(request);
     let inputs = page.unless_ok(Inputs::read(request, true, context))?;
     let planned = page.unless_ok(plan_request(request, &inputs, Purpose::Review, context))?;
     if args.plan_format() != PlanFormat::Json {
         page.unless_ok(planned.check_reached())?;
     }
-    let footer = Footer {
-        origin: planned.origin(None, context),
-        ..footer(request, &planned.plan, context)
-    };
+    let footer =
+        Footer { origin: planned.origin(None, context), ..footer(request, &planned.plan, context) };
     if args.plan_format() != PlanFormat::Human {
         return show_dry_run(args, &planned, &footer, context);
     }
@@ -288,12 +267,7 @@ fn show_dry_run(
     if args.plan_format() != PlanFormat::Json {
         planned.check_reached()?;
     }
-    print_plan(
-        &planned.plan,
-        args.plan_format(),
-        args.common.detail(),
-        footer,
-    )?;
+    print_plan(&planned.plan, args.plan_format(), args.common.detail(), footer)?;
     let code = dry_run_result(planned, args.start_at_step.as_deref(), context)?;
 
     let plan = &planned.plan;
@@ -315,10 +289,7 @@ fn list_hosts(request: &RunbookRequest, context: &Context) -> CommandResult {
     let hosts = Vec::from_iter(prepared.hosts().cloned());
     warn_about_hosts(&inputs.inventory, &hosts, &request.connection, context);
     let limit = request.inventory.limit.as_deref();
-    let targets = within(
-        prepared.targets(),
-        &matching_hosts(&inputs.inventory, limit)?,
-    );
+    let targets = within(prepared.targets(), &matching_hosts(&inputs.inventory, limit)?);
     print_json(&serde_json::json!(targets))?;
     Ok(exit::OK)
 }

@@ -17,7 +17,5 @@ pub fn decode<'a>(mut input: impl Read + 'a) -> io::Result<impl BufRead + 'a> {
     if is_compressed {
         input = Box::new(MultiGzDecoder::new(input));
     }
-    Ok(BufReader::new(
-        DecodeReaderBytesBuilder::new().strip_bom(true).build(input),
-    ))
+    Ok(BufReader::new(DecodeReaderBytesBuilder::new().strip_bom(true).build(input)))
 }

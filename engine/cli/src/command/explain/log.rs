@@ -23,10 +23,7 @@ pub fn read_stdin() -> io::Result<LogSummary> {
     let mut reader = LogReader::default();
     if let Err(error) = decode(io::stdin().lock()).and_then(|input| read_lines(input, &mut reader))
     {
-        if !matches!(
-            error.kind(),
-            io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidInput
-        ) {
+        if !matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidInput) {
             return Err(error);
         }
         write_stderr(
@@ -60,19 +57,14 @@ pub fn read_pasted(text: &str) -> Option<LogSummary> {
         errors.any(|error| error.messages.contains(&message))
     };
     let is_wrapped = || {
-        summary.errors.len() < 2
-            && log_line(&text)
-                .iter()
-                .any(|(message, _)| !is_listed(message))
+        summary.errors.len() < 2 && log_line(&text).iter().any(|(message, _)| !is_listed(message))
     };
     (summary.lines > 1 && !is_wrapped()).then_some(summary)
 }
 
 pub fn explain(summary: &LogSummary) -> CommandResult {
-    let (fatal, others): (Vec<_>, Vec<_>) = summary
-        .errors
-        .iter()
-        .partition(|error| error.severity == Severity::Fatal);
+    let (fatal, others): (Vec<_>, Vec<_>) =
+        summary.errors.iter().partition(|error| error.severity == Severity::Fatal);
     let unknown = summary.fatal_messages.iter().map(|(number, message)| {
         entry(
             &format!("a message that runbook doesn't know (fatal; line {number})"),
@@ -90,21 +82,15 @@ pub fn explain(summary: &LogSummary) -> CommandResult {
         print(&format!("{}\n{counts}\n", entries.join("\n")))?;
     }
     if summary.errors.is_empty() {
-        let message = format!(
-            "this log has no known error message in its {}",
-            lines(summary.lines)
-        );
+        let message =
+            format!("this log has no known error message in its {}", lines(summary.lines));
         return Err(Failure::input(message, HELP.to_owned()));
     }
     Ok(exit::OK)
 }
 
 fn error_entry(error: &LogError) -> String {
-    let fatal = if error.severity == Severity::Fatal {
-        "fatal; "
-    } else {
-        ""
-    };
+    let fatal = if error.severity == Severity::Fatal { "fatal; " } else { "" };
     let place = match error.lines {
         1 => format!("line {}", error.first_line),
         count => format!("{count} lines, from line {}", error.first_line),
@@ -123,11 +109,7 @@ fn counts(summary: &LogSummary) -> String {
         .filter(|(count, _)| *count > 0)
         .map(|(count, kind)| format!("{count} {kind}"))
         .collect();
-    let details = if kinds.is_empty() {
-        String::new()
-    } else {
-        format!(" ({})", kinds.join(", "))
-    };
+    let details = if kinds.is_empty() { String::new() } else { format!(" ({})", kinds.join(", ")) };
     format!(
         "{}: {} explained, {} not known{details}",
         lines(summary.lines),

@@ -17,17 +17,13 @@ use super::encoding::decode;
 use crate::ui::output::write_stderr;
 
 /// A script may call `explain` with a pipe that nothing ever writes to.
-const FIRST_BYTE: Timespec = Timespec {
-    tv_sec: 10,
-    tv_nsec: 0,
-};
+const FIRST_BYTE: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
 /// How long a log may take to follow other text, such as a banner of ssh.
 const AFTER_PREAMBLE: Duration = Duration::from_secs(2);
 const START_BYTES: usize = 4 << 20;
 /// A line that starts with one of these words is part of a script, whatever message it quotes.
-const SHELL_WORDS: [&str; 12] = [
-    "echo", "printf", "cat", "grep", "if", "fi", "case", "esac", "set", "export", "cd", "test",
-];
+const SHELL_WORDS: [&str; 12] =
+    ["echo", "printf", "cat", "grep", "if", "fi", "case", "esac", "set", "export", "cd", "test"];
 
 pub fn is_log() -> bool {
     !io::stdin().is_terminal() && inspect().unwrap_or(false)
@@ -99,10 +95,7 @@ fn peek_pipe(_: &File, _: &mut [u8]) -> io::Result<usize> {
 fn classify(start: &[u8], reader: &LogReader) -> Option<bool> {
     let mut text = Vec::new();
     // A compressed stream is cut off here, so an error is expected.
-    let _ = decode(start)
-        .ok()?
-        .take(START_BYTES as u64)
-        .read_to_end(&mut text);
+    let _ = decode(start).ok()?.take(START_BYTES as u64).read_to_end(&mut text);
     let text = String::from_utf8_lossy(&text);
     // These are comments, or the commands in a pasted terminal session.
     let mut lines = text

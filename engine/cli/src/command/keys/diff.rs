@@ -40,9 +40,7 @@ pub struct DiffArgs {
 }
 
 pub fn run(args: &DiffArgs, context: &Context) -> CommandResult {
-    let from = args
-        .source
-        .open(&args.source.from, args.source.revision, context)?;
+    let from = args.source.open(&args.source.from, args.source.revision, context)?;
     let before = from.at(args.source.revision)?;
     // With `latest`, each side's revision chooses its own backup.
     let is_chosen_again = *SnapshotName::from(args.to.as_str()).location()
@@ -84,17 +82,11 @@ fn print_all(args: &DiffArgs, sides: [Keyspace<'_>; 2]) -> Result<[u64; 3], Fail
         counts[index] += 1;
         let show = |side: usize, version: &Option<KeyVersion>| {
             let version = version.as_ref().filter(|_| args.values);
-            version
-                .map(|version| args.shown.show(sides[side], key, version))
-                .transpose()
+            version.map(|version| args.shown.show(sides[side], key, version)).transpose()
         };
         let (old, new) = (show(0, before)?, show(1, after)?);
         let line = || match args.values {
-            true => format!(
-                "{sign} {}\n{}",
-                name(key),
-                changed_lines(old.as_ref(), new.as_ref())
-            ),
+            true => format!("{sign} {}\n{}", name(key), changed_lines(old.as_ref(), new.as_ref())),
             false => format!("{sign} {}", name(key)),
         };
         let side = |version: &Option<KeyVersion>, shown: &Option<Shown>| {

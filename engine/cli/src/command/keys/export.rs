@@ -56,9 +56,8 @@ pub fn run(args: &ExportArgs, context: &Context) -> CommandResult {
         if args.before_deletion {
             keyspace.revision = keyspace.before_deletion(&args.namespace).map_err(failed)?;
         }
-        let found = keyspace
-            .namespace_content(&args.namespace, args.before_deletion)
-            .map_err(failed)?;
+        let found =
+            keyspace.namespace_content(&args.namespace, args.before_deletion).map_err(failed)?;
         save(args, &out, &found, keyspace.revision)
     })
 }
@@ -83,10 +82,7 @@ fn save(
         let help = "name a directory in a place that you can write to".to_owned();
         Failure::input(format!("cannot write `{shown}`: {error}"), help)
     })?;
-    eprintln!(
-        "wrote {} manifests to {shown}, as of revision {revision}",
-        export.created
-    );
+    eprintln!("wrote {} manifests to {shown}, as of revision {revision}", export.created);
     for (why, names) in &export.left_out {
         eprintln!("left out, because {why}: {}", first_names(names));
     }
@@ -131,10 +127,8 @@ fn first_names(names: &[String]) -> String {
 
 fn failure(args: &ExportArgs, source: &Source, error: NamespaceError) -> Failure {
     let namespace = escape(&args.namespace);
-    let message = format!(
-        "cannot export the namespace `{namespace}` from {}: {error}",
-        source.name
-    );
+    let message =
+        format!("cannot export the namespace `{namespace}` from {}: {error}", source.name);
     let help = match error {
         NamespaceError::Read(error) => return error.into(),
         NamespaceError::Unreadable(error) => &decoding_help(&error),
@@ -159,30 +153,19 @@ fn check_readable(unreadable: &[Unreadable], is_skipped: bool) -> Result<(), Fai
     {
         let (count, first) = (unreadable.len(), name(key));
         return Err(Failure::input(
-            escape(&format!(
-                "{count} of the objects can't be decoded, such as `{first}`: {error}"
-            )),
-            format!(
-                "{}; or add --skip-unreadable to export the others",
-                decoding_help(error)
-            ),
+            escape(&format!("{count} of the objects can't be decoded, such as `{first}`: {error}")),
+            format!("{}; or add --skip-unreadable to export the others", decoding_help(error)),
         ));
     }
     for (key, error) in unreadable {
-        eprintln!(
-            "warning: `{}` is left out: {}",
-            name(key),
-            escape(&error.to_string())
-        );
+        eprintln!("warning: `{}` is left out: {}", name(key), escape(&error.to_string()));
     }
     Ok(())
 }
 
 /// The directory gets its name when it's complete, so `kubectl` never sees half of a namespace.
 fn write(out: &Path, export: &Export) -> io::Result<()> {
-    let part = tempfile::Builder::new()
-        .suffix(".part")
-        .tempdir_in(dir_of(out))?;
+    let part = tempfile::Builder::new().suffix(".part").tempdir_in(dir_of(out))?;
     let (root, mut directories) = (part.path().join("export"), DirBuilder::new());
     let left_out = export.left_out.iter().flat_map(|(why, names)| {
         let names = names.iter().map(|name| format!("#   {}\n", escape(name)));
@@ -193,21 +176,11 @@ fn write(out: &Path, export: &Export) -> io::Result<()> {
         export.commands.join("\n"),
         left_out.collect::<String>()
     );
-    let files = export
-        .files
-        .iter()
-        .map(|(path, text)| (path.as_str(), text));
+    let files = export.files.iter().map(|(path, text)| (path.as_str(), text));
     for (path, text) in files.chain([(SCRIPT, &script)]) {
         let path = root.join(path);
-        directories
-            .recursive(true)
-            .mode(0o700)
-            .create(dir_of(&path))?;
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(path)?;
+        directories.recursive(true).mode(0o700).create(dir_of(&path))?;
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
         file.write_all(text.as_bytes())?;
     }
     ignore_in_git(&root, &["*"])?;

@@ -56,9 +56,7 @@ pub fn run(args: &GetArgs, context: &Context) -> CommandResult {
         let shown = args.values.show(keyspace, key, &version)?;
         match &shown {
             Shown::Undecodable(error) => return Err(undecodable(key, error)),
-            Shown::Object {
-                has_hidden: true, ..
-            } => {
+            Shown::Object { has_hidden: true, .. } => {
                 eprintln!("the Secret's values are hidden; --show-secrets shows them");
             }
             _ => {}
@@ -79,10 +77,7 @@ fn find(key: &KeyName, source: &Source, keyspace: Keyspace<'_>) -> Result<KeyVer
     }
     let help = match summary.and_then(|summary| summary.deleted_at) {
         Some(at) if at > keyspace.history.oldest_revision() => {
-            format!(
-                "it was deleted at revision {at}: add `--revision {}`",
-                at - 1
-            )
+            format!("it was deleted at revision {at}: add `--revision {}`", at - 1)
         }
         Some(at) => format!("it was deleted at revision {at}: use an earlier backup"),
         None => format!(
@@ -90,10 +85,7 @@ fn find(key: &KeyName, source: &Source, keyspace: Keyspace<'_>) -> Result<KeyVer
             keys = KEYS.with("list PREFIX")
         ),
     };
-    let message = format!(
-        "{} has no key `{key}` at revision {}",
-        source.name, keyspace.revision
-    );
+    let message = format!("{} has no key `{key}` at revision {}", source.name, keyspace.revision);
     Err(Failure::input(message, help))
 }
 

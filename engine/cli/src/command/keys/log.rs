@@ -40,11 +40,8 @@ pub fn run(args: &LogArgs, context: &Context) -> CommandResult {
         printed?;
         let (oldest, last) = (keyspace.history.oldest_revision(), keyspace.revision);
         if rows.finish()? == 0 {
-            let tip = if has_longer {
-                "; add --prefix for the keys that start with it"
-            } else {
-                ""
-            };
+            let tip =
+                if has_longer { "; add --prefix for the keys that start with it" } else { "" };
             eprintln!(
                 "{} has no trace of `{}` between the revisions {oldest} and {last}{tip}",
                 source.name, args.key
@@ -57,9 +54,7 @@ pub fn run(args: &LogArgs, context: &Context) -> CommandResult {
 }
 
 fn add(rows: &mut Rows, event: &KeyEvent<'_>) -> Result<(), Failure> {
-    let KeyEvent {
-        key, revision, put, ..
-    } = *event;
+    let KeyEvent { key, revision, put, .. } = *event;
     let what = match put {
         Some(put) if put.version == 1 => "created",
         Some(_) => "changed",

@@ -86,10 +86,7 @@ impl SelectionArgs {
 
     /// Completes "no key ...".
     fn describe(&self) -> String {
-        let prefix = self
-            .prefix
-            .iter()
-            .map(|prefix| format!(" under `{prefix}`"));
+        let prefix = self.prefix.iter().map(|prefix| format!(" under `{prefix}`"));
         let namespace = self.namespace.iter();
         let namespace =
             namespace.map(|name| format!(" in the namespace `{}`", name.escape_debug()));
@@ -124,12 +121,7 @@ struct Rows {
 impl Rows {
     fn new(format: Format, header: &'static str) -> Self {
         let (count, pending) = (0, String::new());
-        Self {
-            format,
-            header,
-            count,
-            pending,
-        }
+        Self { format, header, count, pending }
     }
 
     fn add(

@@ -67,18 +67,10 @@ impl SourceArgs {
         revision: Option<i64>,
         context: &Context,
     ) -> Result<Source, Failure> {
-        let encryption = self
-            .encryption_config
-            .as_deref()
-            .map(read_config)
-            .transpose()?;
+        let encryption = self.encryption_config.as_deref().map(read_config).transpose()?;
         let (name, path, file): (_, _, Box<dyn Any + Sync>) = if from == LIVE {
             let file = snapshot_of_cluster(&self.cluster.request(), context)?;
-            (
-                "the running cluster".to_owned(),
-                file.path(),
-                Box::new(file),
-            )
+            ("the running cluster".to_owned(), file.path(), Box::new(file))
         } else {
             let (name, plain) = self.open_stored(from, revision, context)?;
             (name, plain.path().to_owned(), Box::new(plain))
@@ -135,10 +127,7 @@ impl SourceArgs {
         }
         let name = format!("the backup {}", chosen.backup.id);
         eprintln!("reading {name}");
-        Ok((
-            name,
-            PlainSnapshot::open(&chosen.backup.path, backups.keys())?,
-        ))
+        Ok((name, PlainSnapshot::open(&chosen.backup.path, backups.keys())?))
     }
 
     fn backups(&self, context: &Context) -> Result<Backups, Failure> {

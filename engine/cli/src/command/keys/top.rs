@@ -73,11 +73,7 @@ pub fn run(args: &TopArgs, context: &Context) -> CommandResult {
         }
         let mut text = format!("      KEYS        LIVE     HISTORY      WRITES  {title}\n");
         for group in &groups {
-            let name = if group.name.is_empty() {
-                "(none)".to_owned()
-            } else {
-                name(&group.name)
-            };
+            let name = if group.name.is_empty() { "(none)".to_owned() } else { name(&group.name) };
             text += &line(group, &name);
         }
         print(&(text + &line(&total, &format!("(all, revisions {oldest} to {last})"))))
@@ -86,10 +82,7 @@ pub fn run(args: &TopArgs, context: &Context) -> CommandResult {
 
 fn line(usage: &Usage, name: &str) -> String {
     let (live, history) = (bytes(usage.live_bytes), bytes(usage.history_bytes));
-    format!(
-        "{:>10}  {live:>10}  {history:>10}  {:>10}  {name}\n",
-        usage.keys, usage.writes
-    )
+    format!("{:>10}  {live:>10}  {history:>10}  {:>10}  {name}\n", usage.keys, usage.writes)
 }
 
 fn usage_json(usage: &Usage) -> Value {

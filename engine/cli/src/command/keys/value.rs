@@ -79,9 +79,7 @@ impl ValueArgs {
             return Ok(value);
         }
         let plain = decoder.decrypt(key, &value);
-        plain
-            .map(Vec::from)
-            .map_err(|error| undecodable(key, &error))
+        plain.map(Vec::from).map_err(|error| undecodable(key, &error))
     }
 }
 

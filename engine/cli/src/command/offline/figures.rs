@@ -50,9 +50,7 @@ pub(super) fn remove(plan: &Plan, other: &Plan) -> Result<Plan, serde_json::Erro
 
 /// What a guard has seen on a simulated host says nothing.
 fn assume(guard: &mut PlannedGuard) {
-    let assumed = PlannedVerdict::observed(Verdict::Holds {
-        observed: "assumed".to_owned(),
-    });
+    let assumed = PlannedVerdict::observed(Verdict::Holds { observed: "assumed".to_owned() });
     if guard.verdict.holds() {
         guard.verdict = match guard.verdict.prediction() {
             Some(_) => assumed.predicted(),
@@ -63,9 +61,7 @@ fn assume(guard: &mut PlannedGuard) {
 
 fn forget_keys(planned: &mut PlannedAction) {
     if matches!(&planned.action, Action::RestoreKeys { restore, .. } if restore.put.is_none()) {
-        planned.change = Change::Unknown {
-            why: "it depends on the cluster's keys".to_owned(),
-        };
+        planned.change = Change::Unknown { why: "it depends on the cluster's keys".to_owned() };
     }
 }
 

@@ -53,10 +53,7 @@ fn carry_out(
     mut state: State,
     sequence: &mut SimulatedSequence,
 ) -> Result<Earlier, Failure> {
-    let varied = State {
-        figures: Figures::OTHER,
-        ..state.clone()
-    };
+    let varied = State { figures: Figures::OTHER, ..state.clone() };
     let other = simulator.run(&varied)?.model;
     let usual = simulator.run(&state)?;
     if !matches!(usual.result.end, ScenarioEnd::Run(RunEnd::Done { .. })) {
@@ -69,19 +66,9 @@ fn carry_out(
             "a test shows where it stops: see `runbook explain test`".to_owned(),
         ));
     }
-    sequence.add(
-        &simulator.inputs.checked,
-        &usual.plan,
-        &usual.result.records,
-    );
+    sequence.add(&simulator.inputs.checked, &usual.plan, &usual.result.records);
 
-    state
-        .blank
-        .retain(|host| usual.model.running_member(host).is_none());
+    state.blank.retain(|host| usual.model.running_member(host).is_none());
     state.flaw = None;
-    Ok(Earlier {
-        state,
-        usual: usual.model,
-        other,
-    })
+    Ok(Earlier { state, usual: usual.model, other })
 }

@@ -34,12 +34,7 @@ pub struct OfflineArgs {
     #[arg(long, conflicts_with_all = ["fleet", "fleet_groups"])]
     pub offline: bool,
     /// With --offline: a `given` line of a test, such as "etcd2 is down"
-    #[arg(
-        long,
-        value_name = "FACT",
-        requires = "offline",
-        hide_short_help = true
-    )]
+    #[arg(long, value_name = "FACT", requires = "offline", hide_short_help = true)]
     pub given: Vec<String>,
 }
 
@@ -57,10 +52,7 @@ pub(super) fn show(
         footer.command += " --dry-run";
         print_plan(plan, format, detail, &footer)
     };
-    let page = FailurePage {
-        runbook: &request.runbook,
-        format,
-    };
+    let page = FailurePage { runbook: &request.runbook, format };
     let inputs = page.unless_ok(SimulationInputs::read(request, &args.given, context))?;
     let simulator = page.unless_ok(Simulator::new(&inputs, None, context))?;
     let first = page.unless_ok(plan_offline(&simulator, detail))?;
@@ -129,10 +121,7 @@ fn plan_offline(simulator: &Simulator<'_>, detail: Detail) -> Result<OfflinePlan
     }
     let of_control_node = simulator.describe_control_node(!plan.programs_run.is_empty());
     plan.forecast.assumptions.extend(of_control_node);
-    let varied = State {
-        figures: Figures::OTHER,
-        ..state.clone()
-    };
+    let varied = State { figures: Figures::OTHER, ..state.clone() };
     let other = simulator.plan(&varied, true)?.plan;
     let shown = figures::remove(&detail.shown_plan(&plan), &detail.shown_plan(&other))
         .map_err(|error| Failure::with_message(exit::INTERNAL, error, None))?;

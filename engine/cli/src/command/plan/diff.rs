@@ -28,11 +28,7 @@ pub fn run(args: &DiffArgs) -> CommandResult {
     let found = diff_plans(&first.saved, &second.saved)
         .map_err(|error| Failure::with_message(exit::INTERNAL, error, None))?;
     if found.is_empty() {
-        eprintln!(
-            "the plans are the same, made {} and {}",
-            origin(&first),
-            origin(&second)
-        );
+        eprintln!("the plans are the same, made {} and {}", origin(&first), origin(&second));
         return Ok(exit::OK);
     }
     let head = |sign: &str, file: &Path, plan: &PlanFile| {
@@ -51,9 +47,5 @@ pub fn run(args: &DiffArgs) -> CommandResult {
 
 fn origin(plan: &PlanFile) -> String {
     let by = escape(&plan.saved.operator);
-    format!(
-        "{} by {by}, digest {}",
-        timestamp(plan.saved.made_s),
-        plan.digest
-    )
+    format!("{} by {by}, digest {}", timestamp(plan.saved.made_s), plan.digest)
 }

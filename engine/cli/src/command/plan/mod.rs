@@ -150,11 +150,7 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, context: &Context) -> CommandRes
         Some(_) => &page.unless_ok(save::with_absolute_paths(runbook, context))?,
         None => runbook,
     };
-    let refusals = Refusals {
-        request: runbook,
-        command: args.command(),
-        context,
-    };
+    let refusals = Refusals { request: runbook, command: args.command(), context };
     refusals.advise_on(|| page.unless_ok(plan_hosts(args, valid_ms, detail, &refusals)))
 }
 
@@ -164,11 +160,7 @@ fn plan_hosts(
     detail: Detail,
     refusals: &Refusals<'_>,
 ) -> CommandResult {
-    let Refusals {
-        request: runbook,
-        context,
-        ..
-    } = refusals;
+    let Refusals { request: runbook, context, .. } = refusals;
     let inputs = Inputs::read(runbook, args.out.is_none(), context)?;
     let planned = plan_request(runbook, &inputs, Purpose::Review, context)?;
     if args.format != PlanFormat::Json {
@@ -178,13 +170,10 @@ fn plan_hosts(
         Some(file) => Some(save::save(file, valid_ms, &inputs, &planned, context)?),
         None => None,
     };
-    let mut footer = saved.as_ref().map_or_else(
-        || footer(runbook, &planned.plan, context),
-        save::SavedFile::footer,
-    );
-    let now = saved
+    let mut footer = saved
         .as_ref()
-        .map(|_| (&*context.environment.operator, planned.view.now));
+        .map_or_else(|| footer(runbook, &planned.plan, context), save::SavedFile::footer);
+    let now = saved.as_ref().map(|_| (&*context.environment.operator, planned.view.now));
     footer.origin = planned.origin(now, context);
     if args.format != PlanFormat::Human || !refusals.replaces(&planned.plan) {
         print_plan(&planned.plan, args.format, detail, &footer)?;
@@ -221,10 +210,7 @@ impl PlanArgs {
     }
 
     fn failure_page<'a>(&self, request: &'a RunbookRequest) -> FailurePage<'a> {
-        FailurePage {
-            runbook: &request.runbook,
-            format: self.format,
-        }
+        FailurePage { runbook: &request.runbook, format: self.format }
     }
 
     /// `code` is that of a dry run.
@@ -252,23 +238,14 @@ fn plan_fleet(
         waves: &args.waves.options(),
         valid_ms: args.out.is_some().then_some(valid_ms),
     };
-    let mut planned = args
-        .failure_page(runbook)
-        .unless_ok(request.plan(context))?;
+    let mut planned = args.failure_page(runbook).unless_ok(request.plan(context))?;
     let file = args.out.as_deref().filter(|_| planned.refused.is_empty());
-    let saved = file
-        .map(|file| save_fleet_plan(file, &planned, runbook, context))
-        .transpose()?;
+    let saved = file.map(|file| save_fleet_plan(file, &planned, runbook, context)).transpose()?;
     let footer = saved.as_ref().map(save::SavedFile::footer);
     if footer.is_none() {
         planned.plan.expires_s = 0;
     }
-    print(&fleet_review(
-        &planned,
-        args.format,
-        detail,
-        footer.as_ref(),
-    )?)?;
+    print(&fleet_review(&planned, args.format, detail, footer.as_ref())?)?;
     let planned = planned.check_not_refused()?;
     if let Some(saved) = &saved {
         print_saved(saved, &[]);

@@ -22,9 +22,7 @@ fn intervals_in(analysis: &str) -> Vec<i64> {
         parse_time(rest).filter(|_| label == "Next elapse" || label.starts_with("Iter"))
     };
     let times: Vec<_> = analysis.lines().filter_map(time).collect();
-    let intervals = times
-        .windows(2)
-        .map(|t| t[1].duration_since(t[0]).as_secs());
+    let intervals = times.windows(2).map(|t| t[1].duration_since(t[0]).as_secs());
     intervals.filter(|seconds| *seconds > 0).collect()
 }
 

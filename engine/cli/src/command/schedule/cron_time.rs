@@ -27,11 +27,7 @@ struct Field {
 const MINUTE: Field = Field::new("minute", 0..=59, "");
 const HOUR: Field = Field::new("hour", 0..=23, "");
 const DAY: Field = Field::new("day of the month", 1..=31, "");
-const MONTH: Field = Field::new(
-    "month",
-    1..=12,
-    "jan feb mar apr may jun jul aug sep oct nov dec",
-);
+const MONTH: Field = Field::new("month", 1..=12, "jan feb mar apr may jun jul aug sep oct nov dec");
 const WEEKDAY: Field = Field::new("day of the week", 0..=6, "sun mon tue wed thu fri sat");
 
 pub fn parse(schedule: &str) -> Result<String, String> {
@@ -39,7 +35,7 @@ pub fn parse(schedule: &str) -> Result<String, String> {
     match fields[..] {
         [zone, ..] if zone.starts_with("TZ=") || zone.starts_with("CRON_TZ=") => {
             return Err(
-                "Kubernetes accepts no time zone here; pass it with `--time-zone`".to_owned(),
+                "Kubernetes accepts no time zone here; pass it with `--time-zone`".to_owned()
             );
         }
         [word] if fields_of(word).is_some() => {}
@@ -55,11 +51,8 @@ pub fn parse(schedule: &str) -> Result<String, String> {
             HOUR.values(hour)?;
             WEEKDAY.values(weekday)?;
             let first_day = DAY.values(day)?.into_iter().min();
-            let longest_month = MONTH
-                .values(month)?
-                .into_iter()
-                .map(|month| DAYS_IN_MONTH[month - 1])
-                .max();
+            let longest_month =
+                MONTH.values(month)?.into_iter().map(|month| DAYS_IN_MONTH[month - 1]).max();
             // If both kinds of day are given, either one is enough.
             if first_day > longest_month && is_any(weekday) {
                 return Err("that day never comes, so no backup would be taken".to_owned());
@@ -67,7 +60,7 @@ pub fn parse(schedule: &str) -> Result<String, String> {
         }
         _ => {
             return Err(
-                "write five fields, as in '0 * * * *', or a word such as @hourly".to_owned(),
+                "write five fields, as in '0 * * * *', or a word such as @hourly".to_owned()
             );
         }
     }
@@ -106,19 +99,11 @@ fn days(day: &str, month: &str, weekday: &str) -> Option<Vec<usize>> {
     let runs_on = |date: Date| {
         let by_day = has(&days, date.day());
         let by_weekday = has(&weekdays, date.weekday().to_sunday_zero_offset());
-        let fits = if needs_both {
-            by_day && by_weekday
-        } else {
-            by_day || by_weekday
-        };
+        let fits = if needs_both { by_day && by_weekday } else { by_day || by_weekday };
         fits && has(&months, date.month())
     };
     let all = date(2000, 1, 1).series(1.day()).take(29 * 366).enumerate();
-    Some(
-        all.filter(|(_, date)| runs_on(*date))
-            .map(|(number, _)| number)
-            .collect(),
-    )
+    Some(all.filter(|(_, date)| runs_on(*date)).map(|(number, _)| number).collect())
 }
 
 fn longest_gap(sorted: &[usize]) -> Option<usize> {
@@ -131,9 +116,7 @@ fn fields_of(word: &str) -> Option<&'static str> {
 }
 
 fn is_any(field: &str) -> bool {
-    field
-        .split(',')
-        .any(|item| matches!(item, "*" | "?" | "*/1" | "?/1"))
+    field.split(',').any(|item| matches!(item, "*" | "?" | "*/1" | "?/1"))
 }
 
 /// None unless Go reads this as a duration, and Kubernetes needn't round it up.
@@ -180,18 +163,12 @@ pub fn parse_zone(name: &str) -> Result<String, String> {
 
 impl Field {
     const fn new(title: &'static str, range: RangeInclusive<usize>, names: &'static str) -> Self {
-        Self {
-            title,
-            range,
-            names,
-        }
+        Self { title, range, names }
     }
 
     fn values(&self, list: &str) -> Result<Vec<usize>, String> {
-        let items: Option<Vec<_>> = list
-            .split_terminator(',')
-            .map(|item| self.item(item))
-            .collect();
+        let items: Option<Vec<_>> =
+            list.split_terminator(',').map(|item| self.item(item)).collect();
         items.map(|items| items.concat()).ok_or_else(|| {
             format!(
                 "the {} must be from {} to {}, `*`, or a list such as `1,3-6/2`",
@@ -215,16 +192,9 @@ impl Field {
     }
 
     fn value(&self, text: &str) -> Option<usize> {
-        match self
-            .names
-            .split_whitespace()
-            .position(|name| name.eq_ignore_ascii_case(text))
-        {
+        match self.names.split_whitespace().position(|name| name.eq_ignore_ascii_case(text)) {
             Some(index) => Some(self.range.start() + index),
-            None => text
-                .parse()
-                .ok()
-                .filter(|number| self.range.contains(number)),
+            None => text.parse().ok().filter(|number| self.range.contains(number)),
         }
     }
 }
@@ -247,11 +217,7 @@ mod tests {
             ("0 0 30 2 *", None),
             ("", None),
         ] {
-            assert_eq!(
-                longest_pause_s(schedule),
-                minutes.map(|m| m * 60),
-                "{schedule}"
-            );
+            assert_eq!(longest_pause_s(schedule), minutes.map(|m| m * 60), "{schedule}");
         }
     }
 
@@ -295,14 +261,7 @@ mod tests {
     #[test]
     fn accepts_only_zones_that_kubernetes_knows() {
         assert_eq!(parse_zone("utc").as_deref(), Ok("UTC"));
-        for bad in [
-            "Local",
-            "localtime",
-            "posix/UTC",
-            "+02:00",
-            "Etc/Unknown",
-            "",
-        ] {
+        for bad in ["Local", "localtime", "posix/UTC", "+02:00", "Etc/Unknown", ""] {
             assert!(parse_zone(bad).is_err(), "{bad}");
         }
     }

@@ -59,9 +59,8 @@ pub struct ScheduleArgs {
 
 pub fn run(args: &ScheduleArgs, context: &Context) -> CommandResult {
     if args.cron_job.cron.is_some() {
-        return parse(&args.command)?.map_or(Ok(exit::OK), |command| {
-            cron_job::run(args, &command, context)
-        });
+        return parse(&args.command)?
+            .map_or(Ok(exit::OK), |command| cron_job::run(args, &command, context));
     }
     this_machine::require_linux(
         "`runbook schedule`",
@@ -98,10 +97,7 @@ fn parse(command: &[String]) -> Result<Option<super::Command>, Failure> {
         Some(option) if is_own_option(&option) => format!("put `{option}` before the command"),
         _ => "write the command first and its options after it, as in `exec backup.etcdrb -i prod.inv`".to_owned(),
     };
-    Err(Failure::usage(
-        format!("the command can't be scheduled: {why}"),
-        &help,
-    ))
+    Err(Failure::usage(format!("the command can't be scheduled: {why}"), &help))
 }
 
 fn is_own_option(option: &str) -> bool {
@@ -131,9 +127,8 @@ fn add(args: &ScheduleArgs, time: &str, manager: &Manager, context: &Context) ->
     let (program, dir) = (std::env::current_exe()?, std::env::current_dir()?);
     // Without them, the command could work on another cluster, or log in differently.
     let names = std::iter::once("RUNBOOK_INVENTORY").chain(AnsibleConfig::public_variables());
-    let variables: Vec<_> = names
-        .filter_map(|name| Some(format!("{name}={}", std::env::var(name).ok()?)))
-        .collect();
+    let variables: Vec<_> =
+        names.filter_map(|name| Some(format!("{name}={}", std::env::var(name).ok()?))).collect();
     let service = unit_files::service(&program, &dir, &command, &variables, manager.is_user)
         .ok_or_else(|| {
             Failure::usage(
@@ -142,17 +137,10 @@ fn add(args: &ScheduleArgs, time: &str, manager: &Manager, context: &Context) ->
             )
         })?;
     let timer = unit_files::timer(time);
-    let files = [
-        (manager.service(&name), service),
-        (manager.timer(&name), timer),
-    ];
+    let files = [(manager.service(&name), service), (manager.timer(&name), timer)];
     for (path, text) in &files {
         let lines = text.lines().map(|line| format!("{}\n", escape(line)));
-        print(&format!(
-            "{}:\n{}\n",
-            path.display(),
-            lines.collect::<String>()
-        ))?;
+        print(&format!("{}:\n{}\n", path.display(), lines.collect::<String>()))?;
     }
     if args.dry_run {
         return Ok(exit::OK);
@@ -190,20 +178,14 @@ fn install(name: &str, files: &[(PathBuf, String)], manager: &Manager) -> Comman
     manager.systemctl(&["enable", "--quiet", &unit])?;
     // Also if it was already running, with another time.
     manager.systemctl(&["restart", &unit])?;
-    print(&format!(
-        "scheduled `{name}`, next at {}\n",
-        manager.next(&unit)?
-    ))?;
+    print(&format!("scheduled `{name}`, next at {}\n", manager.next(&unit)?))?;
     Ok(exit::OK)
 }
 
 /// Without lingering, a user's timers stop when the user logs out.
 fn enable_lingering() -> Result<(), Failure> {
     let user = rustix::process::geteuid().as_raw().to_string();
-    let state = run_tool(
-        "loginctl",
-        &["show-user", "--value", "--property=Linger", &user],
-    );
+    let state = run_tool("loginctl", &["show-user", "--value", "--property=Linger", &user]);
     if state.is_ok_and(|state| state.trim() == "yes") {
         return Ok(());
     }
@@ -221,44 +203,25 @@ fn enable_lingering() -> Result<(), Failure> {
 /// Refuses a secret on the command line: every user can read units.
 fn check_secrets(command: &[String], context: &Context) -> Result<(), Failure> {
     let words = std::iter::once("runbook").chain(command.iter().map(String::as_str));
-    let matches = Cli::command()
-        .try_get_matches_from(words)
-        .unwrap_or_default();
+    let matches = Cli::command().try_get_matches_from(words).unwrap_or_default();
     let mut matches = &matches;
     while let Some((_, inner)) = matches.subcommand() {
         matches = inner;
     }
-    let values = |name| {
-        matches
-            .try_get_many::<String>(name)
-            .ok()
-            .flatten()
-            .into_iter()
-            .flatten()
-    };
-    let given: Vec<_> = values("extra")
-        .flat_map(|text| inline_pairs(text))
-        .collect();
+    let values = |name| matches.try_get_many::<String>(name).ok().flatten().into_iter().flatten();
+    let given: Vec<_> = values("extra").flat_map(|text| inline_pairs(text)).collect();
     let runbook = values("runbook").next().filter(|_| !given.is_empty());
-    let runbook = runbook
-        .map(|name| runbooks::read(name, context))
-        .transpose()?;
+    let runbook = runbook.map(|name| runbooks::read(name, context)).transpose()?;
     if !given.is_empty()
         && let Ok(variables) = VariableArgs::from_arg_matches(matches)
     {
         // The inventory shows which variables are secret. The scheduled command reports its errors.
         let request =
             InventoryRequest::new(values("inventory").cloned().collect(), &variables.options());
-        drop(read_with(
-            &request,
-            runbook.as_ref().map(parameters_of).as_ref(),
-            context,
-        ));
+        drop(read_with(&request, runbook.as_ref().map(parameters_of).as_ref(), context));
     }
     let is_secret = |name: &&String| {
-        let mut all = runbook
-            .iter()
-            .flat_map(|runbook| runbook.settable_parameters());
+        let mut all = runbook.iter().flat_map(|runbook| runbook.settable_parameters());
         let parameter = all.find(|p| p.name.value == **name);
         // `resume` only takes secrets.
         parameter.map_or_else(
@@ -270,10 +233,7 @@ fn check_secrets(command: &[String], context: &Context) -> Result<(), Failure> {
             |p| *p.ty.item() == Type::Secret,
         )
     };
-    match given
-        .iter()
-        .find(|(name, value)| is_secret(&name) || has_url_password(value))
-    {
+    match given.iter().find(|(name, value)| is_secret(&name) || has_url_password(value)) {
         Some((name, _)) => Err(Failure::usage(
             format!("`{name}` is a secret, and every user could read it in the unit"),
             "put it in a file that only you can read, and pass `-e @FILE`",
@@ -352,10 +312,7 @@ fn list(manager: &Manager) -> CommandResult {
 }
 
 fn failed(doing: &str, path: &Path, error: &std::io::Error) -> Failure {
-    Failure::input(
-        format!("cannot {doing} `{}`: {error}", path.display()),
-        None,
-    )
+    Failure::input(format!("cannot {doing} `{}`: {error}", path.display()), None)
 }
 
 fn unit_name(path: &Path) -> String {

@@ -37,9 +37,7 @@ struct FailedRun {
 pub fn add_to(status: &mut BackupStatus, cluster: &ClusterRequest, context: &Context) {
     let manager = Manager::new(context);
     let sources = cluster.inventory.sources(context).into_iter();
-    let sources: Vec<_> = sources
-        .filter_map(|path| Path::new(&path).canonicalize().ok())
-        .collect();
+    let sources: Vec<_> = sources.filter_map(|path| Path::new(&path).canonicalize().ok()).collect();
     for name in manager.schedules() {
         let Some(command) = unit_files::read_command(&manager.service(&name)) else {
             continue;
@@ -49,10 +47,7 @@ pub fn add_to(status: &mut BackupStatus, cluster: &ClusterRequest, context: &Con
         };
         let failure = last_failure(&manager, &name);
         let failure = failure.filter(|run| !(relation.is_shared && run.has_exit_code));
-        if relation
-            .runbook
-            .is_some_and(|runbook| takes_backups(&runbook, &command.dir, context))
-        {
+        if relation.runbook.is_some_and(|runbook| takes_backups(&runbook, &command.dir, context)) {
             let time = unit_files::read_calendar(&manager.timer(&name));
             let longest =
                 time.and_then(|time| calendar::intervals_s(&time, RUNS_AHEAD).into_iter().max());
@@ -96,14 +91,10 @@ fn relation(command: &ScheduledCommand, sources: &[PathBuf], group: &str) -> Opt
     let is_fleet = !(values("fleet").is_empty() && values("fleet_groups").is_empty());
     let is_about_it = if inventories.is_empty() {
         let has_inventory = matches.try_contains_id("inventory").is_ok();
-        has_inventory
-            && sources
-                .iter()
-                .any(|source| source.starts_with(&command.dir))
+        has_inventory && sources.iter().any(|source| source.starts_with(&command.dir))
     } else {
-        let mut paths = inventories
-            .iter()
-            .filter_map(|path| command.dir.join(path).canonicalize().ok());
+        let mut paths =
+            inventories.iter().filter_map(|path| command.dir.join(path).canonicalize().ok());
         paths.any(|path| sources.contains(&path))
     };
     let has_group = is_fleet || values("group").iter().all(|other| other == group);
@@ -121,21 +112,11 @@ fn takes_backups(runbook: &str, dir: &Path, context: &Context) -> bool {
 
 fn last_failure(manager: &Manager, name: &str) -> Option<FailedRun> {
     let unit = unit_name(&manager.service(name));
-    let user = if manager.is_user {
-        "--user"
-    } else {
-        "--system"
-    };
+    let user = if manager.is_user { "--user" } else { "--system" };
     let properties = "--property=ActiveState,Result,StateChangeTimestamp";
-    let text = run_tool(
-        "env",
-        &["TZ=UTC", "systemctl", user, "show", properties, &unit],
-    )
-    .ok()?;
-    let value = |name: &str| {
-        text.lines()
-            .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
-    };
+    let text = run_tool("env", &["TZ=UTC", "systemctl", user, "show", properties, &unit]).ok()?;
+    let value =
+        |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
     if value("ActiveState")? != "failed" {
         return None;
     }
@@ -170,10 +151,7 @@ mod tests {
             ("explain run", None),
         ] {
             let command = ScheduledCommand {
-                words: format!("program {line}")
-                    .split(' ')
-                    .map(str::to_owned)
-                    .collect(),
+                words: format!("program {line}").split(' ').map(str::to_owned).collect(),
                 dir: dir.clone(),
                 inventory: None,
             };

@@ -68,11 +68,7 @@ pub fn service(
         .filter(|dir| !dir.contains(char::is_control) && !dir.ends_with(['\\', ' ']))?;
     let env = (!variables.is_empty()).then(|| "env".to_owned());
     let program = program.display().to_string();
-    let words = env
-        .iter()
-        .chain(variables)
-        .chain([&program])
-        .chain(arguments);
+    let words = env.iter().chain(variables).chain([&program]).chain(arguments);
     let command: Vec<String> = words.map(|word| quote(word)).collect();
     // A backslash at the end of a line would join it with the next one.
     let description = arguments.join(" ").replace(char::is_control, " ");
@@ -107,12 +103,8 @@ pub fn read_command(service: &Path) -> Option<ScheduledCommand> {
     let mut words = shlex::split(&setting(service, "ExecStart")?.replace("$$", "$"))?;
     let is_prefix =
         |word: &&String| *word == "env" || (word.contains('=') && !word.starts_with('/'));
-    let variables: Vec<_> = words
-        .drain(..words.iter().take_while(is_prefix).count())
-        .collect();
-    let inventory = variables
-        .iter()
-        .find_map(|word| word.strip_prefix("RUNBOOK_INVENTORY="));
+    let variables: Vec<_> = words.drain(..words.iter().take_while(is_prefix).count()).collect();
+    let inventory = variables.iter().find_map(|word| word.strip_prefix("RUNBOOK_INVENTORY="));
     Some(ScheduledCommand {
         words,
         dir: setting(service, "WorkingDirectory")?.into(),
@@ -126,9 +118,7 @@ pub fn read_calendar(timer: &Path) -> Option<String> {
 
 fn setting(unit: &Path, name: &str) -> Option<String> {
     let text = std::fs::read_to_string(unit).ok()?;
-    let value = text
-        .lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))?;
+    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='))?;
     Some(value.replace("%%", "%"))
 }
 

@@ -95,9 +95,7 @@ pub fn run(args: &SimulateArgs, context: &Context) -> CommandResult {
     let usual = usual.into_iter().flatten();
     let usual = usual.map(|(name, hosts)| (name.to_owned(), simulator.start_from(&hosts)));
     let usual: Vec<_> = usual.collect();
-    let mut plans = usual
-        .iter()
-        .filter_map(|(_, planned)| planned.as_ref().ok());
+    let mut plans = usual.iter().filter_map(|(_, planned)| planned.as_ref().ok());
     let has_work = plans.any(|(_, plan)| plan.steps().any(|step| !step.work.is_empty()));
     let mut started = campaign_from(usual, &mut skipped);
     // A further state would change what the ID of a schedule means, so it is only the last resort.
@@ -118,12 +116,7 @@ pub fn run(args: &SimulateArgs, context: &Context) -> CommandResult {
         args,
         command: with_runbook(SIMULATE.on(""), &given, &plan, context).to_string(),
         plan: &plan,
-        later_runs: inputs
-            .checked
-            .then()
-            .iter()
-            .map(|then| then.runbook.name())
-            .collect(),
+        later_runs: inputs.checked.then().iter().map(|then| then.runbook.name()).collect(),
         skipped: &skipped,
         notes: stand_ins(&simulator, &conditions.snapshots, &plan),
         campaign: campaign.run(&ids),
@@ -132,11 +125,7 @@ pub fn run(args: &SimulateArgs, context: &Context) -> CommandResult {
         SimulateFormat::Human => print(&report.human(stdout_style()))?,
         SimulateFormat::Json => print_json(&report.json())?,
     }
-    Ok(if report.campaign.failed == 0 {
-        exit::OK
-    } else {
-        exit::BAD_INPUT
-    })
+    Ok(if report.campaign.failed == 0 { exit::OK } else { exit::BAD_INPUT })
 }
 
 /// The hosts in a starting state, with the plan for them.
@@ -177,11 +166,7 @@ fn start(name: &str, planned: Planned) -> Result<Start, String> {
         return Err(format!("refused by {}: {first}", refusing.join(", ")));
     }
     model.declare_undos(&plan);
-    Ok(Start {
-        name: name.to_owned(),
-        model,
-        plan: Arc::new(plan),
-    })
+    Ok(Start { name: name.to_owned(), model, plan: Arc::new(plan) })
 }
 
 /// A note for each file that is simulated in place of the operator's own.
@@ -189,11 +174,7 @@ fn stand_ins(simulator: &Simulator<'_>, snapshots: &[String], plan: &Plan) -> Ve
     let missing = simulator.missing_files.borrow();
     let mut simulated: BTreeMap<&str, &str> = BTreeMap::new();
     simulated.extend(missing.iter().map(|path| (&**path, "a simulated file")));
-    simulated.extend(
-        snapshots
-            .iter()
-            .map(|path| (&**path, "a snapshot of the simulated cluster")),
-    );
+    simulated.extend(snapshots.iter().map(|path| (&**path, "a snapshot of the simulated cluster")));
 
     let mut notes = Vec::new();
     for parameter in &plan.parameters {
@@ -219,10 +200,7 @@ fn planning_error(errors: &[PlanError]) -> String {
 }
 
 fn no_start(skipped: &[(String, String)]) -> Failure {
-    let starts: Vec<_> = skipped
-        .iter()
-        .map(|(name, why)| format!("{name}: {why}"))
-        .collect();
+    let starts: Vec<_> = skipped.iter().map(|(name, why)| format!("{name}: {why}")).collect();
     Failure::with_message(
         exit::REFUSED,
         format!(

@@ -75,11 +75,7 @@ impl SimulationReport<'_> {
     }
 
     fn finished(&self) -> usize {
-        self.campaign
-            .starts
-            .iter()
-            .filter_map(|start| start.ends.get("done"))
-            .sum()
+        self.campaign.starts.iter().filter_map(|start| start.ends.get("done")).sum()
     }
 
     fn schedules(&self) -> String {
@@ -99,11 +95,8 @@ impl SimulationReport<'_> {
     }
 
     fn finding(&self, finding: &Counterexample, style: Style) -> String {
-        let mut out = format!(
-            "{} {}\n",
-            style.bad("broken:"),
-            style.bold(finding.breach.rule.describe())
-        );
+        let mut out =
+            format!("{} {}\n", style.bad("broken:"), style.bold(finding.breach.rule.describe()));
         let mut line = |name: &str, text: &str| {
             let text = wrap(&escape(text), style.width.max(40) - 12, &" ".repeat(12));
             let _ = writeln!(out, "  {name:<10}{text}");
@@ -128,9 +121,8 @@ impl SimulationReport<'_> {
     /// The command that replays a finding.
     fn again(&self, finding: &Counterexample) -> String {
         let facts = self.args.given.iter();
-        let given: String = facts
-            .map(|fact| format!(" --given {}", runbook_model::shell::quote(fact)))
-            .collect();
+        let given: String =
+            facts.map(|fact| format!(" --given {}", runbook_model::shell::quote(fact))).collect();
         format!("{}{given} --schedule {:016x}", self.command, finding.id)
     }
 
@@ -144,10 +136,7 @@ impl SimulationReport<'_> {
                 "ends": start.ends,
             })
         });
-        let skipped = self
-            .skipped
-            .iter()
-            .map(|(name, why)| json!({ "name": name, "why": why }));
+        let skipped = self.skipped.iter().map(|(name, why)| json!({ "name": name, "why": why }));
         let faults = report.faults.iter().map(
             |(kind, tally)| json!({ "kind": kind, "drawn": tally.drawn, "met": tally.happened }),
         );
@@ -199,11 +188,7 @@ fn shortened(transcript: &[String]) -> Vec<String> {
 }
 
 fn start_line(start: &StartTally, style: Style) -> String {
-    let ends: Vec<_> = start
-        .ends
-        .iter()
-        .map(|(end, count)| format!("{end} {count}"))
-        .collect();
+    let ends: Vec<_> = start.ends.iter().map(|(end, count)| format!("{end} {count}")).collect();
     // If guards let a run start, it should succeed without faults.
     let without_faults = match start.without_faults {
         "done" => String::new(),

@@ -48,9 +48,6 @@ fn control_snapshot(facts: SnapshotFacts) -> ControlFile {
         snapshot: Some(store),
         text: None,
         refused: Vec::new(),
-        facts: Some(SnapshotFacts {
-            has_leases: false,
-            ..facts
-        }),
+        facts: Some(SnapshotFacts { has_leases: false, ..facts }),
     }
 }

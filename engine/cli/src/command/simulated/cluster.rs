@@ -60,11 +60,7 @@ pub struct Earlier {
 
 impl Earlier {
     pub fn model(&self, figures: Figures) -> &Model {
-        if figures == Figures::OTHER {
-            &self.other
-        } else {
-            &self.usual
-        }
+        if figures == Figures::OTHER { &self.other } else { &self.usual }
     }
 }
 
@@ -116,14 +112,9 @@ impl<'a> Simulator<'a> {
     /// The hosts of each parameter, and of each target that doesn't depend on their state.
     pub fn named_hosts(&self) -> Vec<Vec<HostName>> {
         let hosts = |value: &Json| {
-            let items = value
-                .as_array()
-                .map_or(std::slice::from_ref(value), |all| all);
+            let items = value.as_array().map_or(std::slice::from_ref(value), |all| all);
             let names = items.iter().filter_map(Json::as_str);
-            names
-                .flat_map(|text| text.split(','))
-                .map(HostName::new)
-                .collect()
+            names.flat_map(|text| text.split(',')).map(HostName::new).collect()
         };
         let of_parameters = self.inputs.arguments.values().map(hosts);
         of_parameters.chain(self.targets.clone()).collect()
@@ -140,19 +131,13 @@ impl<'a> Simulator<'a> {
             world.edit(|model| model.declare_undos(&plan));
             let result = play(world, &plan, &[]).await;
             let model = world.model();
-            FinishedRun {
-                plan,
-                result,
-                model,
-            }
+            FinishedRun { plan, result, model }
         })
     }
 
     /// The hosts in a state, and the plan for them.
     pub fn start_in(&self, state: &State) -> Result<(Model, Plan), Vec<PlanError>> {
-        self.plan_and(state, true, &async |world, planned| {
-            (world.model(), planned.plan)
-        })
+        self.plan_and(state, true, &async |world, planned| (world.model(), planned.plan))
     }
 
     /// Like [`Self::start_in`], for hosts that were built elsewhere. They get the control node's files.
@@ -172,9 +157,7 @@ impl<'a> Simulator<'a> {
         self.with_files(&state, |files| {
             let request = self.inputs.request(files);
             let mut model = hosts.clone();
-            model
-                .control
-                .extend(self.control_files(&request, &prepare(&request)?));
+            model.control.extend(self.control_files(&request, &prepare(&request)?));
             model.control.extend(self.real_snapshots.clone());
             let planned = runbook_sim::run(async {
                 let world = SimWorld::new(model.clone());
@@ -251,35 +234,22 @@ impl<'a> Simulator<'a> {
         let prepared = prepare(request)?;
         let figures = state.figures;
 
-        let mut setup = if uses_given {
-            self.inputs.given.clone()
-        } else {
-            TestSetup::default()
-        };
+        let mut setup = if uses_given { self.inputs.given.clone() } else { TestSetup::default() };
         setup.hosts.clone_from(&state.conditions);
         setup.version = Some(state.version.to_string());
         setup.full = state.flaw == Some(Flaw::NoSpace);
         if let (Some(Flaw::CorruptAlarm), Some(first)) = (state.flaw, members.first()) {
-            setup
-                .alarms
-                .insert(first.host.to_string(), MemberAlarm::Corrupt);
+            setup.alarms.insert(first.host.to_string(), MemberAlarm::Corrupt);
         }
         setup.revision.get_or_insert(figures.revision);
         for spec in &members {
-            setup
-                .db_sizes
-                .entry(spec.host.to_string())
-                .or_insert(figures.size);
+            setup.db_sizes.entry(spec.host.to_string()).or_insert(figures.size);
         }
 
         let running = members.iter().map(|spec| as_it_runs(spec, state.flaw));
         let mut initial = described_state(&setup, running.collect(), fresh, &prepared);
-        add_snapshots(&mut initial, &prepared, |path| {
-            self.given_condition(&setup, path)
-        });
-        initial
-            .control
-            .extend(self.control_files(request, &prepared));
+        add_snapshots(&mut initial, &prepared, |path| self.given_condition(&setup, path));
+        initial.control.extend(self.control_files(request, &prepared));
         let mut model = described_model(&initial, &setup);
         for spec in &members {
             self.install_like_deploy(&mut model, spec, state, files);
@@ -307,9 +277,7 @@ impl<'a> Simulator<'a> {
             let offered = self.archive_versions(state);
             for facts in view.hosts.values_mut().flatten() {
                 let versions = offered.iter().map(Version::to_string).collect();
-                facts
-                    .offered_packages
-                    .insert("etcd-server".to_owned(), versions);
+                facts.offered_packages.insert("etcd-server".to_owned(), versions);
             }
             if !uses_given || self.inputs.given.programs.is_empty() {
                 fail_programs(request, prepared, view);
@@ -350,10 +318,7 @@ impl<'a> Simulator<'a> {
         prepared: &PreparedRequest<'_>,
     ) -> BTreeMap<String, ControlFile> {
         let files = request.files;
-        let cas = self
-            .specs
-            .iter()
-            .map(|spec| Layout::new(&spec.control_pki_dir).ca().cert);
+        let cas = self.specs.iter().map(|spec| Layout::new(&spec.control_pki_dir).ca().cert);
         let cas = cas.map(|path| path.display().to_string());
         let archives = self.specs.iter().flat_map(|spec| match &spec.install {
             Install::Archive { path, .. } => files.matching(path),
@@ -371,11 +336,7 @@ impl<'a> Simulator<'a> {
             };
             Some((path, file))
         };
-        let paths = prepared
-            .upload_sources()
-            .into_iter()
-            .chain(cas)
-            .chain(archives);
+        let paths = prepared.upload_sources().into_iter().chain(cas).chain(archives);
         paths.filter_map(read).collect()
     }
 
@@ -385,12 +346,7 @@ impl<'a> Simulator<'a> {
             "the control node has the backups, certificates and archives that the run needs"
                 .to_owned(),
         ];
-        all.extend(
-            self.missing_files
-                .borrow()
-                .iter()
-                .map(|path| format!("{path} exists")),
-        );
+        all.extend(self.missing_files.borrow().iter().map(|path| format!("{path} exists")));
         if has_run_commands {
             all.push("the shell commands that planning runs print `simulated`, and succeed except in `done when`; `--given 'program \"TEXT\" prints \"OUTPUT\"'` changes that".to_owned());
         }
@@ -420,10 +376,7 @@ fn describe_snapshots(model: &mut Model, prepared: &PreparedRequest<'_>, figures
 fn add_keys(model: &mut Model, prepared: &PreparedRequest<'_>) {
     for query in prepared.needs().keys.iter().filter(|query| !query.is_exact) {
         let key = format!("{}...", String::from_utf8_lossy(&query.prefix.0));
-        let file = query
-            .snapshot
-            .as_ref()
-            .and_then(|path| model.control.get_mut(path));
+        let file = query.snapshot.as_ref().and_then(|path| model.control.get_mut(path));
         match file.and_then(|file| file.snapshot.as_mut()) {
             Some(store) => {
                 store.put(&key, "simulated");
@@ -452,10 +405,7 @@ fn fail_programs(request: &Request<'_>, prepared: &PreparedRequest<'_>, view: &m
         };
         for (host, program) in programs {
             if let Some(Ok(facts)) = view.hosts.get_mut(host) {
-                let failed = ProgramEnd::Failed {
-                    status: 1,
-                    error: String::new(),
-                };
+                let failed = ProgramEnd::Failed { status: 1, error: String::new() };
                 facts.programs.retain(|(known, _)| known != program);
                 facts.programs.push((program.clone(), failed));
             }

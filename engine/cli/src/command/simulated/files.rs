@@ -71,12 +71,9 @@ impl AssumedFiles {
                 continue;
             }
             let layout = Layout::new(&spec.control_pki_dir);
-            for pair in [
-                layout.ca(),
-                layout.client(),
-                layout.server(&spec.name),
-                layout.peer(&spec.name),
-            ] {
+            for pair in
+                [layout.ca(), layout.client(), layout.server(&spec.name), layout.peer(&spec.name)]
+            {
                 files.add(&pair.cert.display().to_string());
                 files.add(&pair.key.display().to_string());
             }
@@ -85,8 +82,7 @@ impl AssumedFiles {
     }
 
     pub fn add(&mut self, path: &str) {
-        self.simulated
-            .insert(path.to_owned(), simulated_digest(path));
+        self.simulated.insert(path.to_owned(), simulated_digest(path));
     }
 
     fn add_archives(&mut self, pattern: &str, sha256: Option<&str>, versions: &[Version]) {
@@ -125,10 +121,7 @@ impl AssumedFiles {
 impl Files for AssumedFiles {
     fn digest(&self, path: &str) -> Result<FileDigest, String> {
         match self.simulated.get(path) {
-            Some(sha256) => Ok(FileDigest {
-                size: self.file_size,
-                sha256: sha256.clone(),
-            }),
+            Some(sha256) => Ok(FileDigest { size: self.file_size, sha256: sha256.clone() }),
             None if self.is_in_pki_dir(path) => Err("no such file".to_owned()),
             None => self.real.digest(path),
         }

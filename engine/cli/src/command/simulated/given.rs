@@ -86,9 +86,7 @@ fn with_files_and_programs(mut model: Model, given: &TestSetup) -> Model {
     for (pattern, output) in &given.programs {
         for name in &pattern.hosts {
             let host = model.hosts.entry(HostName::new(name)).or_default();
-            host.programs
-                .given
-                .push((pattern.text.clone(), output.clone()));
+            host.programs.given.push((pattern.text.clone(), output.clone()));
         }
     }
     model

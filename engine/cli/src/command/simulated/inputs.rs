@@ -59,9 +59,7 @@ impl SimulationInputs {
         let mut inputs = Self {
             command_line,
             run: DRY_RUN.to_owned(),
-            overrides: overrides
-                .map(|name| (name.clone(), reason.to_owned()))
-                .collect(),
+            overrides: overrides.map(|name| (name.clone(), reason.to_owned())).collect(),
             checked,
             inventory,
             arguments: extra.parameters,
@@ -94,17 +92,14 @@ impl SimulationInputs {
 
     /// A reviewer has neither the run's files nor its secrets, and the plan doesn't depend on them.
     fn fill_missing_parameters(&mut self) {
-        let errors = prepare(&self.request(&AssumedFiles::default()))
-            .err()
-            .unwrap_or_default();
+        let errors = prepare(&self.request(&AssumedFiles::default())).err().unwrap_or_default();
         for parameter in self.checked.settable_parameters() {
             let name = &parameter.name.value;
             let is_missing = errors.iter().any(|error| {
                 matches!(error.kind(), PlanErrorKind::MissingParameter { name: other, .. } if other == name)
             });
             if is_missing && matches!(parameter.ty, Type::Path | Type::Backup | Type::Secret) {
-                self.arguments
-                    .insert(name.clone(), placeholder(name).into());
+                self.arguments.insert(name.clone(), placeholder(name).into());
             }
         }
     }
@@ -150,10 +145,7 @@ fn check_given(
 ) -> Result<TestSetup, Failure> {
     let group = member_group(inventory);
     let members: Vec<_> = group.iter().map(ToString::to_string).collect();
-    let others = inventory
-        .hosts()
-        .iter()
-        .filter(|host| !group.contains(host));
+    let others = inventory.hosts().iter().filter(|host| !group.contains(host));
     let given = Given {
         lines,
         members: &members,
@@ -172,10 +164,7 @@ fn check_given(
     if !setup.groups.is_empty() || setup.members.max(setup.fresh) > group.len() {
         return Err(Failure::input(
             "`--given` can't say how many hosts there are: the inventory does",
-            format!(
-                "change the inventory instead; its members' group has {}",
-                members.join(", ")
-            ),
+            format!("change the inventory instead; its members' group has {}", members.join(", ")),
         ));
     }
     Ok(setup)

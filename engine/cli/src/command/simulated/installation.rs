@@ -29,13 +29,9 @@ impl Simulator<'_> {
         files: &AssumedFiles,
     ) {
         let mut deployments = self.deployments.borrow_mut();
-        let deployment = deployments
-            .entry(state.version)
-            .or_insert_with(|| self.plan_deploy(state));
-        let work = deployment
-            .iter()
-            .flat_map(Plan::steps)
-            .flat_map(|step| &step.work);
+        let deployment =
+            deployments.entry(state.version).or_insert_with(|| self.plan_deploy(state));
+        let work = deployment.iter().flat_map(Plan::steps).flat_map(|step| &step.work);
         let own = work.filter(|work| work.host == spec.host);
         let writes_files = state.flaw != Some(Flaw::InstalledByHand);
         for planned in own.flat_map(|work| &work.actions) {
@@ -43,15 +39,8 @@ impl Simulator<'_> {
                 return;
             };
             match &planned.action {
-                Action::WriteFile {
-                    path,
-                    content,
-                    access,
-                } if writes_files => {
-                    let old = host
-                        .files
-                        .get(path)
-                        .and_then(|file| file.content.as_deref());
+                Action::WriteFile { path, content, access } if writes_files => {
+                    let old = host.files.get(path).and_then(|file| file.content.as_deref());
                     let text = match content.text() {
                         Some(text) if *path == spec.config => {
                             let port = as_it_runs(spec, state.flaw).peer_port;
@@ -70,8 +59,7 @@ impl Simulator<'_> {
                 }
                 Action::InstallPackages { packages } => {
                     for (name, _) in packages {
-                        host.packages
-                            .insert(name.clone(), state.version.to_string());
+                        host.packages.insert(name.clone(), state.version.to_string());
                     }
                 }
                 Action::Upload { source, dest, .. } => {
@@ -111,10 +99,7 @@ impl Simulator<'_> {
 
     fn plan_deploy(&self, state: &State) -> Option<Plan> {
         let files = AssumedFiles::new(&[], &self.specs, &[state.version]);
-        let specs = self
-            .specs
-            .iter()
-            .map(|spec| (spec.host.clone(), spec.clone()));
+        let specs = self.specs.iter().map(|spec| (spec.host.clone(), spec.clone()));
         let blank = InitialState {
             fresh: specs.collect(),
             version: Some(state.version.to_string()),
@@ -141,11 +126,8 @@ pub fn as_it_runs(spec: &MemberSpec, flaw: Option<Flaw>) -> MemberSpec {
         spec.quota_bytes = None;
     }
     if flaw == Some(Flaw::OtherPeerPort) {
-        spec.peer_port = if spec.peer_port == DEFAULT_PEER_PORT {
-            OTHER_PEER_PORT
-        } else {
-            DEFAULT_PEER_PORT
-        };
+        spec.peer_port =
+            if spec.peer_port == DEFAULT_PEER_PORT { OTHER_PEER_PORT } else { DEFAULT_PEER_PORT };
     }
     spec
 }

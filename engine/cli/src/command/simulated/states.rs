@@ -42,18 +42,10 @@ pub struct Figures {
 }
 
 impl Figures {
-    pub const USUAL: Self = Self {
-        size: 200_000_000,
-        file_size: 12_000,
-        revision: 900_000_000,
-    };
+    pub const USUAL: Self = Self { size: 200_000_000, file_size: 12_000, revision: 900_000_000 };
     /// Close enough that a condition rarely tells them apart. The sizes lie on both sides of 192 MiB,
     /// because some are rounded to 64 MiB.
-    pub const OTHER: Self = Self {
-        size: 202_000_000,
-        file_size: 12_500,
-        revision: 900_100_000,
-    };
+    pub const OTHER: Self = Self { size: 202_000_000, file_size: 12_500, revision: 900_100_000 };
 }
 
 /// What may be wrong with all members.
@@ -155,11 +147,7 @@ fn fit(simulator: &Simulator<'_>, state: &State, planned: &Planned) -> Fit {
     };
     let changes = || plan.actions().filter(|planned| planned.may_change());
     let adds_none = changes().all(|planned| planned.action.added_member().is_none());
-    let newcomers: Vec<_> = state
-        .blank
-        .iter()
-        .filter_map(|host| plan.members.get(host))
-        .collect();
+    let newcomers: Vec<_> = state.blank.iter().filter_map(|host| plan.members.get(host)).collect();
     let mut removed = changes().filter_map(|planned| planned.action.removed_member());
     let removes_newcomer = removed.any(|name| newcomers.iter().any(|spec| spec.name == *name));
     let could_add = adds_members(&simulator.inputs.checked) && !creates_cluster(plan);
@@ -183,10 +171,7 @@ fn fit(simulator: &Simulator<'_>, state: &State, planned: &Planned) -> Fit {
 /// The more usual states come first.
 fn candidates(simulator: &Simulator<'_>, healthy: &State) -> Vec<State> {
     let hosts = simulator.hosts();
-    let with_blank = |blank: Vec<HostName>| State {
-        blank,
-        ..healthy.clone()
-    };
+    let with_blank = |blank: Vec<HostName>| State { blank, ..healthy.clone() };
     let with_down = |count: usize| State {
         conditions: hosts[hosts.len() - count..]
             .iter()
@@ -208,10 +193,11 @@ fn candidates(simulator: &Simulator<'_>, healthy: &State) -> Vec<State> {
             return vec![all_blank];
         }
     }
-    all.extend(versions(simulator)[1..].iter().map(|version| State {
-        version: *version,
-        ..healthy.clone()
-    }));
+    all.extend(
+        versions(simulator)[1..]
+            .iter()
+            .map(|version| State { version: *version, ..healthy.clone() }),
+    );
     if adds_members(runbook) {
         all.extend(possible_newcomers(simulator).into_iter().map(with_blank));
     }
@@ -225,16 +211,8 @@ fn candidates(simulator: &Simulator<'_>, healthy: &State) -> Vec<State> {
     } else {
         Flaw::DefaultSettings
     };
-    let flaws = [
-        Flaw::NoSpace,
-        Flaw::ExpiringCertificates,
-        Flaw::CorruptAlarm,
-        outdated,
-    ];
-    all.extend(flaws.map(|flaw| State {
-        flaw: Some(flaw),
-        ..healthy.clone()
-    }));
+    let flaws = [Flaw::NoSpace, Flaw::ExpiringCertificates, Flaw::CorruptAlarm, outdated];
+    all.extend(flaws.map(|flaw| State { flaw: Some(flaw), ..healthy.clone() }));
     all.push(all_blank);
     all
 }
@@ -242,9 +220,7 @@ fn candidates(simulator: &Simulator<'_>, healthy: &State) -> Vec<State> {
 /// The hosts that a parameter, a target or a group singles out, then all others, then the last host.
 fn possible_newcomers(simulator: &Simulator<'_>) -> Vec<Vec<HostName>> {
     let (hosts, inventory) = (simulator.hosts(), &simulator.inputs.inventory);
-    let groups = inventory
-        .groups()
-        .filter_map(|name| inventory.hosts_of(name));
+    let groups = inventory.groups().filter_map(|name| inventory.hosts_of(name));
     let named: Vec<Vec<HostName>> = simulator.named_hosts().into_iter().chain(groups).collect();
     let part = |set: &[HostName], is_inside: bool| -> Vec<HostName> {
         let own = hosts.iter().filter(|host| set.contains(host) == is_inside);
@@ -253,10 +229,7 @@ fn possible_newcomers(simulator: &Simulator<'_>) -> Vec<Vec<HostName>> {
     let mut all: Vec<Vec<HostName>> = Vec::new();
     let inside = named.iter().map(|set| part(set, true));
     let outside = named.iter().map(|set| part(set, false));
-    for set in inside
-        .chain(outside)
-        .chain([hosts[hosts.len() - 1..].to_vec()])
-    {
+    for set in inside.chain(outside).chain([hosts[hosts.len() - 1..].to_vec()]) {
         if !set.is_empty() && set.len() < hosts.len() && !all.contains(&set) {
             all.push(set);
         }
@@ -272,16 +245,8 @@ fn versions(simulator: &Simulator<'_>) -> Vec<Version> {
     }
     // Another tool's inventory may have the variable, even if runbook installs nothing.
     let of_inventory = simulator.specs.iter().find_map(|spec| {
-        let variable = || {
-            simulator
-                .inputs
-                .inventory
-                .value(&spec.host, "etcd_version")
-                .ok()?
-        };
-        spec.install
-            .version()
-            .or_else(|| Version::parse(variable()?.value.as_str()?))
+        let variable = || simulator.inputs.inventory.value(&spec.host, "etcd_version").ok()?;
+        spec.install.version().or_else(|| Version::parse(variable()?.value.as_str()?))
     });
     let mut all: Vec<_> = of_inventory.into_iter().collect();
     for wanted in wanted_versions(simulator) {
@@ -395,10 +360,7 @@ impl State {
         let given = simulator.inputs.given_lines.iter();
         if simulator.inputs.given.hosts.is_empty() && !self.conditions.is_empty() {
             let down: Vec<_> = self.conditions.iter().map(|(host, _)| &**host).collect();
-            all.push(format!(
-                "etcd is down on {}, and has no newer data there",
-                down.join(", ")
-            ));
+            all.push(format!("etcd is down on {}, and has no newer data there", down.join(", ")));
         }
         all.extend(given.map(|line| format!("{line} (--given)")));
         all.push(

@@ -61,13 +61,9 @@ impl BackupLines {
                 "the CronJob {name} is suspended, and its latest backup is {ago} old"
             ));
         } else if now - at > backup_age_limit_s(longest_pause_s(&job.schedule)) {
-            self.problems.push(format!(
-                "the latest backup of the CronJob {name} is {ago} old"
-            ));
+            self.problems.push(format!("the latest backup of the CronJob {name} is {ago} old"));
         } else {
-            self.ages.push(format!(
-                "The latest backup of the CronJob {name} is {ago} old."
-            ));
+            self.ages.push(format!("The latest backup of the CronJob {name} is {ago} old."));
         }
     }
 
@@ -89,8 +85,7 @@ impl BackupLines {
                 problems.push(format!("the newest backup is {} old", age(now - at)));
             }
             (None, Some(at)) => {
-                self.ages
-                    .push(format!("The latest backup is {} old.", age(now - at)));
+                self.ages.push(format!("The latest backup is {} old.", age(now - at)));
             }
         }
         if let LastAttempt::FailedAt(at) = status.last_attempt {
@@ -111,10 +106,8 @@ mod tests {
     const NOW: i64 = 1_000_000;
 
     fn text(stored_ago: Option<i64>, job: Option<Option<i64>>) -> String {
-        let store = BackupStatus {
-            newest_at: stored_ago.map(|ago| NOW - ago),
-            ..BackupStatus::default()
-        };
+        let store =
+            BackupStatus { newest_at: stored_ago.map(|ago| NOW - ago), ..BackupStatus::default() };
         let jobs = BackupJobs {
             elsewhere: job.into_iter().map(|ago| cron_job("@daily", ago)).collect(),
             ..BackupJobs::default()

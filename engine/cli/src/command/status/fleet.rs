@@ -43,9 +43,8 @@ pub fn run(args: &StatusArgs, context: &Context) -> CommandResult {
     }
     all.sort_by_key(|(_, status)| status.row.concern);
     let mut seen = DistinctClusters::default();
-    let distinct = all
-        .iter_mut()
-        .try_for_each(|(cluster, status)| seen.add(&cluster.name, status.id.take()));
+    let distinct =
+        all.iter_mut().try_for_each(|(cluster, status)| seen.add(&cluster.name, status.id.take()));
     let code = exit::worst(all.iter().map(|(_, status)| exit::of_health(status.health)));
     // Even then, the other clusters must not go unwatched.
     show(args.format, all, context)?;
@@ -98,10 +97,8 @@ fn show(
             let worst = all.first().filter(|(_, s)| s.row.concern != Concern::Fine);
             let hint = worst.map(|(cluster, _)| {
                 let (flags, name) = (cluster.request.flags(context), &cluster.name);
-                escape(&format!(
-                    "  `{status}` says more about {name}",
-                    status = STATUS.on(&flags)
-                )) + "\n"
+                escape(&format!("  `{status}` says more about {name}", status = STATUS.on(&flags)))
+                    + "\n"
             });
             let rows: Vec<_> = all.into_iter().map(|(_, status)| status.row).collect();
             print(&(status_table(&rows, stdout_style()) + &hint.unwrap_or_default()))

@@ -45,19 +45,14 @@ fn add_control_files(
     prepared: &PreparedRequest<'_>,
 ) {
     let ca = files.ca_certificate();
-    state
-        .control
-        .extend(ca.map(|path| (path, ControlFile::default())));
+    state.control.extend(ca.map(|path| (path, ControlFile::default())));
     for path in prepared.upload_sources() {
         // The run saves a new backup itself.
         if files.is_missing(&path) || is_new_backup(&path) {
             continue;
         }
-        let file = ControlFile {
-            sha256: simulated_digest(&path),
-            size: 20_512,
-            ..ControlFile::default()
-        };
+        let file =
+            ControlFile { sha256: simulated_digest(&path), size: 20_512, ..ControlFile::default() };
         state.control.insert(path, file);
     }
 }

@@ -108,12 +108,7 @@ pub(super) fn failures(
     run: &SimulatedRun,
 ) -> Vec<FailedExpectation> {
     let mut failures = Vec::new();
-    for (line, _) in test
-        .when
-        .iter()
-        .zip(&run.happened)
-        .filter(|(_, happened)| !**happened)
-    {
+    for (line, _) in test.when.iter().zip(&run.happened).filter(|(_, happened)| !**happened) {
         let failure = failure_at(
             runbook,
             line.span,
@@ -182,12 +177,7 @@ fn check_file(file: &HostFile, run: &SimulatedRun) -> Option<String> {
 fn check_program(pattern: &ProgramPattern, expected: bool, run: &SimulatedRun) -> Option<String> {
     let ran_on = pattern.hosts.iter().find(|name| {
         let host = run.model.hosts.get(&HostName::new(*name));
-        host.is_some_and(|host| {
-            host.programs
-                .started
-                .iter()
-                .any(|s| s.contains(&pattern.text))
-        })
+        host.is_some_and(|host| host.programs.started.iter().any(|s| s.contains(&pattern.text)))
     });
     match ran_on {
         Some(name) => (!expected).then(|| format!("it ran on {name}")),
@@ -203,11 +193,7 @@ fn check_unchanged(run: &SimulatedRun) -> Option<String> {
         .take(MAX_CHANGES)
         .map(|change| {
             let is_backup = change.split(' ').any(is_new_backup);
-            if is_backup {
-                "a backup was saved, which counts as a change"
-            } else {
-                change
-            }
+            if is_backup { "a backup was saved, which counts as a change" } else { change }
         })
         .collect();
     match (named.as_slice(), others) {
@@ -228,10 +214,7 @@ fn last_events(log: &[String]) -> Option<String> {
         return None;
     }
     let lines: Vec<&str> = lines.iter().map(|line| without_date(line)).collect();
-    Some(format!(
-        "the run's last events:\n{before}{}",
-        lines.join("\n")
-    ))
+    Some(format!("the run's last events:\n{before}{}", lines.join("\n")))
 }
 
 /// Drops the date: a test runs within one simulated day.

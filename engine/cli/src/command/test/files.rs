@@ -33,29 +33,17 @@ pub(super) struct SimulatedFiles {
 
 impl SimulatedFiles {
     pub(super) fn new(runbook: &CheckedRunbook, given: &TestSetup) -> Result<Self, Failure> {
-        let states = runbook
-            .settable_parameters()
-            .into_iter()
-            .filter_map(|parameter| {
-                let state = given.files.get(&parameter.name.value)?;
-                Some((absolute(&parameter_path(parameter, given)), state.clone()))
-            });
+        let states = runbook.settable_parameters().into_iter().filter_map(|parameter| {
+            let state = given.files.get(&parameter.name.value)?;
+            Some((absolute(&parameter_path(parameter, given)), state.clone()))
+        });
         let mut runbooks = runbook.with_later_runbooks().into_iter();
         let needs_ca = given.members > 0 && runbooks.any(runbook_plan::rotates_ca);
-        let ca = needs_ca
-            .then(|| temporary_ca(NOW))
-            .transpose()
-            .map_err(|error| {
-                let help = "TMPDIR chooses another directory".to_owned();
-                Failure::input(
-                    format!("cannot create a temporary CA for the test: {error}"),
-                    help,
-                )
-            })?;
-        Ok(Self {
-            states: states.collect(),
-            ca,
-        })
+        let ca = needs_ca.then(|| temporary_ca(NOW)).transpose().map_err(|error| {
+            let help = "TMPDIR chooses another directory".to_owned();
+            Failure::input(format!("cannot create a temporary CA for the test: {error}"), help)
+        })?;
+        Ok(Self { states: states.collect(), ca })
     }
 
     pub(super) fn pki_dir(&self) -> String {
@@ -109,11 +97,7 @@ fn is_new(parameter: &Parameter) -> bool {
 }
 
 fn absolute(path: &str) -> String {
-    if path.starts_with('/') {
-        path.to_owned()
-    } else {
-        format!("{BASE_DIR}/{path}")
-    }
+    if path.starts_with('/') { path.to_owned() } else { format!("{BASE_DIR}/{path}") }
 }
 
 impl runbook_plan::Files for SimulatedFiles {
@@ -121,10 +105,7 @@ impl runbook_plan::Files for SimulatedFiles {
         if self.is_missing(path) {
             return Err("no such file".to_owned());
         }
-        Ok(FileDigest {
-            size: FILE_SIZE,
-            sha256: simulated_digest(path),
-        })
+        Ok(FileDigest { size: FILE_SIZE, sha256: simulated_digest(path) })
     }
 
     fn exists(&self, path: &str) -> bool {

@@ -36,9 +36,7 @@ pub(super) fn inventory(
     let mut inventory = load(&[InventorySpec::new(NAME)], &files).map_err(failure)?;
     if !extra.is_empty() {
         let extra = [json!(extra).to_string()];
-        inventory
-            .add_extra_vars(&extra, None, &files)
-            .map_err(failure)?;
+        inventory.add_extra_vars(&extra, None, &files).map_err(failure)?;
     }
     Ok(inventory)
 }
@@ -68,12 +66,8 @@ fn inventory_json(given: &TestSetup, pki_dir: &str) -> Json {
     vars.insert("etcd_cluster".to_owned(), Json::from("simulated"));
     vars.insert("pki_dir".to_owned(), Json::from(pki_dir));
     let variables_of = |host: Option<String>| -> Map<String, Json> {
-        let own = given
-            .variables
-            .iter()
-            .filter(|((owner, _), _)| *owner == host);
-        own.map(|((_, name), value)| (name.clone(), literal_json(value)))
-            .collect()
+        let own = given.variables.iter().filter(|((owner, _), _)| *owner == host);
+        own.map(|((_, name), value)| (name.clone(), literal_json(value))).collect()
     };
     vars.extend(variables_of(None));
     let hosts = |group: &str, count: usize| {

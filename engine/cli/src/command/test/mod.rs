@@ -76,12 +76,7 @@ pub fn run(args: &TestArgs, context: &Context) -> CommandResult {
         .iter()
         .enumerate()
         .filter_map(|(index, file)| Some((index, file.runbook.as_ref()?)))
-        .flat_map(|(index, runbook)| {
-            runbook
-                .tests()
-                .iter()
-                .map(move |test| (index, runbook, test))
-        })
+        .flat_map(|(index, runbook)| runbook.tests().iter().map(move |test| (index, runbook, test)))
         .filter(|(_, _, test)| is_selected(args, &test.name.value))
         .collect();
     if let Some(pattern) = args.name.as_ref().filter(|_| chosen.is_empty()) {
@@ -90,10 +85,8 @@ pub fn run(args: &TestArgs, context: &Context) -> CommandResult {
             list_tests(&files),
         ));
     }
-    let results: Vec<(usize, Result<TestResult, Failure>)> = chosen
-        .par_iter()
-        .map(|(index, runbook, test)| (*index, run_test(runbook, test)))
-        .collect();
+    let results: Vec<(usize, Result<TestResult, Failure>)> =
+        chosen.par_iter().map(|(index, runbook, test)| (*index, run_test(runbook, test))).collect();
     let mut report = TestReport::new(files.iter().map(|file| file.name.clone()));
     for (index, result) in results {
         report.add(index, result?);
@@ -107,11 +100,7 @@ pub fn run(args: &TestArgs, context: &Context) -> CommandResult {
         TestFormat::Junit => print(&report.junit())?,
         TestFormat::Json => print_json(&report.json())?,
     }
-    Ok(if report.failed() == 0 {
-        exit::OK
-    } else {
-        exit::TEST_FAILED
-    })
+    Ok(if report.failed() == 0 { exit::OK } else { exit::TEST_FAILED })
 }
 
 fn is_selected(args: &TestArgs, name: &str) -> bool {
@@ -144,19 +133,12 @@ fn read(args: &TestArgs, context: &Context) -> Result<Vec<TestFile>, Failure> {
                     CheckedFile::Runbook(runbook) => Some(*runbook),
                     CheckedFile::Library(_) => None,
                 };
-                files.push(TestFile {
-                    name: found.name,
-                    runbook,
-                });
+                files.push(TestFile { name: found.name, runbook });
             }
             Err(diagnostics) => errors.extend(diagnostics),
         }
     }
-    if errors.is_empty() {
-        Ok(files)
-    } else {
-        Err(Failure::all(exit::BAD_INPUT, errors))
-    }
+    if errors.is_empty() { Ok(files) } else { Err(Failure::all(exit::BAD_INPUT, errors)) }
 }
 
 fn run_test(runbook: &CheckedRunbook, test: &Test) -> Result<TestResult, Failure> {

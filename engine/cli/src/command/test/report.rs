@@ -16,9 +16,7 @@ pub(super) struct TestReport {
 
 impl TestReport {
     pub(super) fn new(files: impl Iterator<Item = String>) -> Self {
-        Self {
-            files: files.map(|file| (file, Vec::new())).collect(),
-        }
+        Self { files: files.map(|file| (file, Vec::new())).collect() }
     }
 
     pub(super) fn add(&mut self, file: usize, result: TestResult) {
@@ -69,10 +67,7 @@ impl TestReport {
             (0, _) => "No tests were run.\n".to_owned(),
             (1, 0) => format!("{}\n", style.good("1 test passed.")),
             (all, 0) => format!("{}\n", style.good(format!("{all} tests passed."))),
-            (all, failed) => format!(
-                "{}\n",
-                style.bad(format!("{failed} of {all} tests failed."))
-            ),
+            (all, failed) => format!("{}\n", style.bad(format!("{failed} of {all} tests failed."))),
         }
     }
 

@@ -81,14 +81,9 @@ impl GuardRefusal {
     /// Whether the guard with this name is the whole condition, or one of those that decided it. A
     /// verdict begins the reasons of each of those with the guard.
     pub(super) fn is_by(&self, guard: &str) -> bool {
-        let starts = |text: &str| {
-            text.strip_prefix(guard)
-                .is_some_and(|rest| rest.starts_with('('))
-        };
-        let mut reasons = self
-            .observed
-            .split("; ")
-            .flat_map(|reason| reason.split(": "));
+        let starts =
+            |text: &str| text.strip_prefix(guard).is_some_and(|rest| rest.starts_with('('));
+        let mut reasons = self.observed.split("; ").flat_map(|reason| reason.split(": "));
         (self.name == guard && self.is_single) || reasons.any(starts)
     }
 }
@@ -150,11 +145,8 @@ impl SimulatedRun {
 
     /// A later run couldn't be requested.
     fn stop(&mut self, failure: &Failure) {
-        self.end = if failure.code == exit::REFUSED {
-            RunOutcome::Refused
-        } else {
-            RunOutcome::Failed
-        };
+        self.end =
+            if failure.code == exit::REFUSED { RunOutcome::Refused } else { RunOutcome::Failed };
         self.description = format!("{}: {}", self.end.as_str(), summary_of(failure));
     }
 }
@@ -196,9 +188,7 @@ pub(super) fn run(runbook: &CheckedRunbook, test: &Test) -> Result<SimulatedRun,
     // A later run may work on members that the first one doesn't name.
     let mut members = plan.members.clone();
     if !runbook.then().is_empty() {
-        let all = inventory
-            .members_of("etcd", request.connection)
-            .unwrap_or_default();
+        let all = inventory.members_of("etcd", request.connection).unwrap_or_default();
         for spec in all {
             members.entry(spec.host.clone()).or_insert(spec);
         }
@@ -234,10 +224,7 @@ fn run_later_runbooks(
         let (arguments, variables) = TestArguments::for_later(&runbook, &later, values, test);
         let inventory = inventory(first, &test.given, &files.pki_dir(), &variables)?;
         let id = format!("{RUN}-{number}");
-        let request = Request {
-            run: &id,
-            ..arguments.request(&runbook, &inventory, files)
-        };
+        let request = Request { run: &id, ..arguments.request(&runbook, &inventory, files) };
 
         let simulated = match prepare(&request) {
             Ok(prepared) => {
@@ -274,9 +261,8 @@ struct TestArguments {
 impl TestArguments {
     fn new(runbook: &CheckedRunbook, test: &Test) -> Self {
         let given = test.given.parameters.iter();
-        let mut arguments: BTreeMap<String, Json> = given
-            .map(|(name, value)| (name.clone(), literal_json(value)))
-            .collect();
+        let mut arguments: BTreeMap<String, Json> =
+            given.map(|(name, value)| (name.clone(), literal_json(value))).collect();
         for parameter in runbook.settable_parameters() {
             if is_simulated(parameter, &test.given) {
                 let path = parameter_path(parameter, &test.given);
@@ -286,9 +272,7 @@ impl TestArguments {
         let overrides = test.given.overrides.iter();
         Self {
             arguments,
-            overrides: overrides
-                .map(|name| (name.clone(), "a test".to_owned()))
-                .collect(),
+            overrides: overrides.map(|name| (name.clone(), "a test".to_owned())).collect(),
             connection: Overrides::default(),
         }
     }
@@ -346,10 +330,7 @@ async fn simulate(
     world.edit(|model| model.declare_undos(plan));
     let mut before = world.model();
     let mut run = match refused_at_start(plan, view) {
-        Some(run) => SimulatedRun {
-            happened: vec![false; events.len()],
-            ..run
-        },
+        Some(run) => SimulatedRun { happened: vec![false; events.len()], ..run },
         None => run_plan(world, plan, events).await,
     };
     let lines = events.iter().zip(&run.happened);
@@ -367,19 +348,13 @@ fn refused_at_start(plan: &Plan, view: &View) -> Option<SimulatedRun> {
     let unreachable = matches!(refusal(plan, view)?, RunEnd::Unreachable { .. });
     let texts = summarize(plan).refusing;
     let guards = plan.requires.iter().filter(|g| texts.contains(&g.text));
-    let refusals: Vec<_> = guards
-        .map(|g| GuardRefusal::new(&g.text, &g.verdict))
-        .collect();
+    let refusals: Vec<_> = guards.map(|g| GuardRefusal::new(&g.text, &g.verdict)).collect();
     let first = refusals
         .first()
         .map(|guard| format!("{}: {}", guard.text, guard.observed))
         .unwrap_or_default();
     Some(SimulatedRun {
-        end: if unreachable {
-            RunOutcome::Unreachable
-        } else {
-            RunOutcome::Refused
-        },
+        end: if unreachable { RunOutcome::Unreachable } else { RunOutcome::Refused },
         description: if unreachable {
             format!("unreachable: a host doesn't respond, and {first}")
         } else {
@@ -481,23 +456,17 @@ fn step_number(
     let at = |s: &&runbook_model::plan::PlanStep| {
         (s.place.source, s.place.start) == (step.source, step.start)
     };
-    let for_host = plan
-        .steps()
-        .filter(at)
-        .find(|s| s.work.iter().any(|work| Some(&work.host) == host));
+    let for_host =
+        plan.steps().filter(at).find(|s| s.work.iter().any(|work| Some(&work.host) == host));
     for_host.or_else(|| plan.steps().find(at)).map(|s| s.number)
 }
 
 /// Guards that stopped the run: those required that didn't hold when last checked.
 fn find_refusals(records: &[Record], plan: &Plan) -> Vec<GuardRefusal> {
     let refuses = |record: &Record| match &record.event {
-        Event::GuardChecked {
-            step,
-            text,
-            verdict,
-            overridden: None,
-            ..
-        } if !verdict.holds() && requires(plan, *step, text) => {
+        Event::GuardChecked { step, text, verdict, overridden: None, .. }
+            if !verdict.holds() && requires(plan, *step, text) =>
+        {
             Some(GuardRefusal::new(text, verdict))
         }
         _ => None,
@@ -522,10 +491,7 @@ fn outcome_of(end: &ScenarioEnd) -> (RunOutcome, String) {
     let end = match end {
         ScenarioEnd::Run(end) => end,
         ScenarioEnd::Killed => {
-            return (
-                RunOutcome::Interrupted,
-                "interrupted: the process was killed".to_owned(),
-            );
+            return (RunOutcome::Interrupted, "interrupted: the process was killed".to_owned());
         }
         ScenarioEnd::Refused(why) => return (RunOutcome::Refused, format!("refused: {why}")),
     };
@@ -574,17 +540,9 @@ async fn check_guards(
             _ => None,
         })
         .collect();
-    let guards = evaluate_guards(prepared, view, &expected).map_err(|errors| {
-        errors
-            .iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join("; ")
-    })?;
+    let guards = evaluate_guards(prepared, view, &expected)
+        .map_err(|errors| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
     let guard_refs: Vec<&PlannedGuard> = guards.iter().collect();
     let now = observe_guards(world, &guard_refs, Needs::default(), members, FORKS).await;
-    Ok(guards
-        .iter()
-        .map(|g| (g.text.clone(), g.evaluate(&now)))
-        .collect())
+    Ok(guards.iter().map(|g| (g.text.clone(), g.evaluate(&now))).collect())
 }

@@ -27,10 +27,7 @@ pub(super) fn compile(
     join: Option<&JoiningTwin>,
     wait_s: u64,
 ) -> Result<String, BadValue> {
-    let unit = container
-        .unit
-        .as_ref()
-        .map(|unit| check_name("unit", unit).map(unit_name));
+    let unit = container.unit.as_ref().map(|unit| check_name("unit", unit).map(unit_name));
     let compose_units = container.compose_units.iter();
     let compose_units = compose_units.map(|unit| check_name("unit", unit).map(unit_name));
     let arguments = words([
@@ -53,21 +50,10 @@ pub(super) fn compile(
 }
 
 fn compile_join(twin: &JoiningTwin) -> Result<String, BadValue> {
-    let mut calls = format!(
-        "if needs_twin; then\ncreate_twin {}\n",
-        words(&twin.arguments)?
-    );
+    let mut calls = format!("if needs_twin; then\ncreate_twin {}\n", words(&twin.arguments)?);
     for network in &twin.other_networks {
         calls += &format!("connect_twin {}\n", words(network)?);
     }
-    let wal_dir = twin
-        .wal_dir
-        .as_deref()
-        .map(normalize_path)
-        .transpose()?
-        .unwrap_or_default();
-    Ok(format!(
-        "{calls}run_twin {}\nread_container\nfi\n",
-        words([&twin.owner, &wal_dir])?
-    ))
+    let wal_dir = twin.wal_dir.as_deref().map(normalize_path).transpose()?.unwrap_or_default();
+    Ok(format!("{calls}run_twin {}\nread_container\nfi\n", words([&twin.owner, &wal_dir])?))
 }

@@ -66,31 +66,17 @@ pub(crate) fn data_dir_variables(
     };
 
     let dir = spec.data_dir.as_str();
-    let (shared, undecided) = if spec.shares_data_dir() {
-        (dir, "")
-    } else {
-        ("", dir)
-    };
+    let (shared, undecided) = if spec.shares_data_dir() { (dir, "") } else { ("", dir) };
     let relative = |path: &String| {
         let path = normalize_path(path).ok()?;
         Some(path.strip_prefix(dir)?.strip_prefix('/')?.to_owned())
     };
     let wal = spec.wal_dir.as_ref().and_then(relative).unwrap_or_default();
     let files = [&spec.config, &spec.pki_dir].into_iter();
-    let files = files
-        .chain(&spec.settings_files)
-        .chain(spec.pki_files.values());
+    let files = files.chain(&spec.settings_files).chain(spec.pki_files.values());
     let files: Vec<_> = files.filter_map(relative).collect();
-    let unit = if spec.manager.is_runbook() {
-        String::new()
-    } else {
-        unit_name(&spec.unit)
-    };
-    let listed = if context.empties_listed_member {
-        dir
-    } else {
-        ""
-    };
+    let unit = if spec.manager.is_runbook() { String::new() } else { unit_name(&spec.unit) };
+    let listed = if context.empties_listed_member { dir } else { "" };
     Ok(format!(
         "SHARED={}\nMEMBER_DIR={}\nMEMBER_WAL={}\nMEMBER_FILES={}\nMEMBER_UNIT={}\nLISTED_DIR={}\n",
         word(shared)?,
@@ -125,16 +111,9 @@ pub(super) struct Destination<'a> {
 
 impl Restore<'_> {
     pub fn try_in(self, scratch: &str) -> Result<String, BadValue> {
-        let paths = [
-            tool_word(self.tool)?,
-            normalize_path(self.snapshot)?,
-            normalize_path(scratch)?,
-        ];
-        let function = if self.member.is_some() {
-            "keep_trial"
-        } else {
-            "trial_restore"
-        };
+        let paths =
+            [tool_word(self.tool)?, normalize_path(self.snapshot)?, normalize_path(scratch)?];
+        let function = if self.member.is_some() { "keep_trial" } else { "trial_restore" };
         call(function, paths.into_iter().chain(self.flags()))
     }
 
@@ -173,10 +152,7 @@ impl Restore<'_> {
             flags.push(format!("--bump-revision={bump}"));
             flags.push("--mark-compacted=true".to_owned());
         }
-        flags.extend(
-            self.skip_hash_check
-                .then(|| "--skip-hash-check=true".to_owned()),
-        );
+        flags.extend(self.skip_hash_check.then(|| "--skip-hash-check=true".to_owned()));
         flags
     }
 }

@@ -16,12 +16,7 @@ pub(crate) const FILES: &str = concat!(
 );
 
 pub(super) fn directory(path: &str, access: &Access) -> Result<String, BadValue> {
-    call(
-        "directory",
-        [normalize_path(path)?]
-            .into_iter()
-            .chain(access_words(access, "755")?),
-    )
+    call("directory", [normalize_path(path)?].into_iter().chain(access_words(access, "755")?))
 }
 
 /// `write_files` in `files.sh` passes the function for each of its phases as `$1`.
@@ -41,12 +36,7 @@ pub(super) fn write(
 }
 
 pub(super) fn set_access(path: &str, change: &AccessChange) -> Result<String, BadValue> {
-    call(
-        "set_access",
-        [normalize_path(path)?]
-            .into_iter()
-            .chain(change_words(change)?),
-    )
+    call("set_access", [normalize_path(path)?].into_iter().chain(change_words(change)?))
 }
 
 pub(super) fn remove(path: &str, keeps_nothing: bool) -> Result<String, BadValue> {
@@ -55,11 +45,7 @@ pub(super) fn remove(path: &str, keeps_nothing: bool) -> Result<String, BadValue
 }
 
 pub(super) fn remove_created(path: &str, is_directory: bool) -> Result<String, BadValue> {
-    let function = if is_directory {
-        "remove_created"
-    } else {
-        "remove_created_file"
-    };
+    let function = if is_directory { "remove_created" } else { "remove_created_file" };
     call(function, [normalize_path(path)?])
 }
 
@@ -74,24 +60,14 @@ pub(crate) fn access_words(access: &Access, default_mode: &str) -> Result<[Strin
     } else {
         format!("{:o}", access.mode & 0o7777)
     };
-    Ok([
-        mode,
-        check_owner(&access.owner)?,
-        check_owner(&access.group)?,
-    ])
+    Ok([mode, check_owner(&access.owner)?, check_owner(&access.group)?])
 }
 
 /// The mode, the owner and the group. An empty word means no change.
 pub(super) fn change_words(change: &AccessChange) -> Result<[String; 3], BadValue> {
     let name = |who: &Option<String>| {
-        who.as_deref()
-            .map_or(Ok(""), |who| check_name("owner", who))
-            .map(str::to_owned)
+        who.as_deref().map_or(Ok(""), |who| check_name("owner", who)).map(str::to_owned)
     };
     let mode = change.mode.map(|mode| format!("{mode:o}"));
-    Ok([
-        mode.unwrap_or_default(),
-        name(&change.owner)?,
-        name(&change.group)?,
-    ])
+    Ok([mode.unwrap_or_default(), name(&change.owner)?, name(&change.group)?])
 }

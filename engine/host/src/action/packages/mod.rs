@@ -18,17 +18,11 @@ pub(super) fn compile(name: &str, change: &PackageChange) -> Result<String, BadV
         PackageChange::Upgrade { except } => {
             ("package_upgrade", vec![name.to_owned(), except.join(" ")])
         }
-        PackageChange::Remove => (
-            "package_remove",
-            vec![check_name("package", name)?.to_owned()],
-        ),
+        PackageChange::Remove => ("package_remove", vec![check_name("package", name)?.to_owned()]),
         PackageChange::Refresh => ("update_package_lists", Vec::new()),
         PackageChange::Restore => ("package_restore", Vec::new()),
     };
-    call(
-        function,
-        std::iter::once(path_component(name)).chain(arguments),
-    )
+    call(function, std::iter::once(path_component(name)).chain(arguments))
 }
 
 pub(super) fn install_etcd(packages: &[(String, Option<String>)]) -> Result<String, BadValue> {

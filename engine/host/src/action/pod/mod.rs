@@ -11,19 +11,10 @@ pub const PREPARE_POD: &str = include_str!("prepare_pod.sh");
 pub const POD_NOTES: &str = include_str!("pod_notes.sh");
 
 pub(super) fn join(join: Option<&PodJoin>) -> Result<String, BadValue> {
-    let Some(PodJoin {
-        data_dir,
-        flags,
-        method,
-    }) = join
-    else {
+    let Some(PodJoin { data_dir, flags, method }) = join else {
         return Ok(":".to_owned());
     };
-    let until = if *method == JoinMethod::PromoteFirst {
-        "promoted"
-    } else {
-        "joined"
-    };
+    let until = if *method == JoinMethod::PromoteFirst { "promoted" } else { "joined" };
     let arguments = [normalize_path(data_dir)?, until.to_owned()].into_iter();
     call("join_from_pod", arguments.chain(flags.iter().cloned()))
 }
@@ -45,10 +36,7 @@ mod tests {
             polls=0 stalled=0
             for poll in $(seq 40); do restart_if_stalled; done"#
         );
-        let output = Command::new("/bin/sh")
-            .args(["-c", &script])
-            .output()
-            .unwrap();
+        let output = Command::new("/bin/sh").args(["-c", &script]).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap()
     }

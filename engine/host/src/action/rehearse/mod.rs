@@ -20,19 +20,10 @@ pub(crate) const REHEARSE: &str = include_str!("rehearse.sh");
 pub(super) fn compile(dir: &str, part: &Rehearsal) -> Result<String, BadValue> {
     let dir = normalize_path(dir)?;
     let (function, arguments) = match part {
-        Rehearsal::Prepare { user } => (
-            "prepare_copy",
-            vec![dir, check_name("user", user)?.to_owned()],
-        ),
-        Rehearsal::Start {
-            etcd,
-            etcdctl,
-            name: member,
-            user,
-            quota_bytes,
-            wait_s,
-            life_s,
-        } => (
+        Rehearsal::Prepare { user } => {
+            ("prepare_copy", vec![dir, check_name("user", user)?.to_owned()])
+        }
+        Rehearsal::Start { etcd, etcdctl, name: member, user, quota_bytes, wait_s, life_s } => (
             "start_copy",
             vec![
                 dir,
@@ -45,12 +36,7 @@ pub(super) fn compile(dir: &str, part: &Rehearsal) -> Result<String, BadValue> {
                 life_s.to_string(),
             ],
         ),
-        Rehearsal::ReadBack {
-            etcdctl,
-            cluster_id,
-            revision,
-            keys,
-        } => (
+        Rehearsal::ReadBack { etcdctl, cluster_id, revision, keys } => (
             "read_copy",
             vec![
                 dir,

@@ -43,20 +43,12 @@ pub(super) fn compile(
             ))
         }
         ServiceManager::Process => {
-            let Some(ProcessSpec {
-                binary,
-                config,
-                run_dir,
-            }) = process
-            else {
+            let Some(ProcessSpec { binary, config, run_dir }) = process else {
                 return Err(BadValue::NoProcess(unit.to_owned()));
             };
             let wait = wait_s.max(1).to_string();
-            let (binary, config, run_dir) = (
-                normalize_path(binary)?,
-                normalize_path(config)?,
-                normalize_path(run_dir)?,
-            );
+            let (binary, config, run_dir) =
+                (normalize_path(binary)?, normalize_path(config)?, normalize_path(run_dir)?);
             Ok(format!(
                 "service_process {}",
                 words([unit, state, &wait, &binary, &config, &run_dir])?

@@ -20,10 +20,8 @@ pub(super) fn compile(
 ) -> Result<String, BadValue> {
     let secrets = late.secrets.iter().map(|secret| &secret.variable);
     for key in env.iter().map(|(key, _)| key).chain(secrets) {
-        let starts_like_a_name = key
-            .chars()
-            .next()
-            .is_some_and(|c| c.is_ascii_alphabetic() || c == '_');
+        let starts_like_a_name =
+            key.chars().next().is_some_and(|c| c.is_ascii_alphabetic() || c == '_');
         if !starts_like_a_name || !key.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
             return Err(BadValue::Name {
                 what: "variable",
@@ -63,16 +61,8 @@ fn secret_carrier(secret: &SecretVariable) -> String {
 pub(crate) fn export_secrets(action: &Action) -> Result<String, BadValue> {
     let mut exports = String::new();
     if let Action::Shell { late, .. } = action {
-        for (secret, text) in late
-            .secrets
-            .iter()
-            .filter_map(|s| Some((s, s.text.as_ref()?)))
-        {
-            exports += &format!(
-                "export {}={}\n",
-                secret_carrier(secret),
-                words([text.expose()])?
-            );
+        for (secret, text) in late.secrets.iter().filter_map(|s| Some((s, s.text.as_ref()?))) {
+            exports += &format!("export {}={}\n", secret_carrier(secret), words([text.expose()])?);
         }
     }
     Ok(exports)

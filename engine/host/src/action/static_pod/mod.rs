@@ -12,10 +12,8 @@ use runbook_model::action::ServiceState;
 use super::call;
 use crate::names::{BadValue, check_name, normalize_path};
 
-pub(super) const STATIC_POD: &str = concat!(
-    include_str!("static_pod.sh"),
-    include_str!("../../probe/static_pods/pod_identity.sh")
-);
+pub(super) const STATIC_POD: &str =
+    concat!(include_str!("static_pod.sh"), include_str!("../../probe/static_pods/pod_identity.sh"));
 
 pub(super) fn compile(
     name: &str,

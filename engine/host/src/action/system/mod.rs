@@ -7,10 +7,7 @@ pub(crate) const SYSTEM: &str = include_str!("system.sh");
 pub(super) const MEASURE: &str = include_str!("measure.sh");
 
 pub(super) fn user(name: &str, home: &str) -> Result<String, BadValue> {
-    call(
-        "user",
-        [check_name("user", name)?.to_owned(), normalize_path(home)?],
-    )
+    call("user", [check_name("user", name)?.to_owned(), normalize_path(home)?])
 }
 
 pub(super) fn install_archive(

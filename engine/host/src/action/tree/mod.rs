@@ -7,10 +7,8 @@ use super::call;
 use super::files::change_words;
 use crate::names::{BadValue, normalize_path};
 
-pub(super) const TREE: &str = concat!(
-    include_str!("../../probe/files/tree_facts.sh"),
-    include_str!("tree.sh")
-);
+pub(super) const TREE: &str =
+    concat!(include_str!("../../probe/files/tree_facts.sh"), include_str!("tree.sh"));
 
 pub(super) fn compile(path: &str, change: &TreeChange) -> Result<String, BadValue> {
     let path = normalize_path(path)?;

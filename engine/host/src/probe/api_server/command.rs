@@ -43,18 +43,14 @@ fn file_name(path: &str) -> &str {
 
 /// The command line in the output of `systemctl show -p LoadState -p ExecStart`.
 pub(super) fn unit_command(shown: &str) -> Words {
-    if values(shown, "LoadState")
-        .next()
-        .is_none_or(|s| s == "not-found")
-    {
+    if values(shown, "LoadState").next().is_none_or(|s| s == "not-found") {
         return Err(EtcdServersError::Absent);
     }
     // `{ path=/usr/bin/x ; argv[]=/usr/bin/x --a=b ; ignore_errors=no ; ... }`
     let starts = values(shown, "ExecStart").filter_map(|line| line.split_once("argv[]="));
     let words = starts.flat_map(|(_, rest)| {
         let argv = rest.split(" ; ").next().unwrap_or(rest);
-        argv.split_whitespace()
-            .map(|w| w.trim_matches(['"', '\'']).to_owned())
+        argv.split_whitespace().map(|w| w.trim_matches(['"', '\'']).to_owned())
     });
     Ok(words.collect())
 }
@@ -78,18 +74,14 @@ pub(super) fn parse_files(words: &[String]) -> Vec<(String, String)> {
         } else {
             Vec::new()
         };
-        let paths = paths
-            .into_iter()
-            .filter_map(|path| normalize_path(path).ok());
+        let paths = paths.into_iter().filter_map(|path| normalize_path(path).ok());
         found.extend(paths.map(|path| (flag.to_owned(), path)));
     }
     found
 }
 
 fn values<'a>(shown: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
-    shown
-        .lines()
-        .filter_map(move |line| line.strip_prefix(key)?.strip_prefix('='))
+    shown.lines().filter_map(move |line| line.strip_prefix(key)?.strip_prefix('='))
 }
 
 /// The endpoints of all occurrences of the flag, in order.
@@ -146,10 +138,7 @@ mod tests {
         let line = "kube-apiserver --etcd-cafile=/pki/ca.crt --etcd-keyfile /pki/a.key --etcd-certfile=$CERT \
                     --etcd-prefix=/registry --kubelet-client-key=/pki/b.key --token-auth-file";
         let words: Vec<_> = line.split_whitespace().map(str::to_owned).collect();
-        let found: Vec<_> = parse_files(&words)
-            .into_iter()
-            .map(|(_, path)| path)
-            .collect();
+        let found: Vec<_> = parse_files(&words).into_iter().map(|(_, path)| path).collect();
         assert_eq!(found, ["/pki/ca.crt", "/pki/a.key", "/pki/b.key"]);
     }
 
@@ -163,27 +152,15 @@ mod tests {
   volumes: [{name: pki, hostPath: {path: /etc/pki/}}, {name: enc, hostPath: {path: /srv}}]";
         let container = manifest_container(text.as_bytes()).unwrap();
         let files = parse_files(&container.command);
-        let found: Vec<_> = files
-            .iter()
-            .map(|(_, path)| container.host_path(path))
-            .collect();
+        let found: Vec<_> = files.iter().map(|(_, path)| container.host_path(path)).collect();
         assert_eq!(
             found,
-            [
-                "/etc/pki/old.pub",
-                "/pki2/sa.pub",
-                "/etc/pki/a.crt",
-                "/etc/pki/a.key",
-                "/srv/keys"
-            ]
+            ["/etc/pki/old.pub", "/pki2/sa.pub", "/etc/pki/a.crt", "/etc/pki/a.key", "/srv/keys"]
         );
     }
 
-    const ENDPOINTS: [&str; 3] = [
-        "https://10.0.0.1:2379",
-        "https://10.0.0.2:2379",
-        "https://10.0.0.3:2379",
-    ];
+    const ENDPOINTS: [&str; 3] =
+        ["https://10.0.0.1:2379", "https://10.0.0.2:2379", "https://10.0.0.3:2379"];
 
     /// As written by `kubeadm init`, shortened.
     const KUBEADM: &str = "\
@@ -237,14 +214,8 @@ status: {}
                 "spec: {{containers: [{{name: kube-apiserver, command: {command}}}]}}"
             ))
         };
-        assert_eq!(
-            container("[kube-apiserver, --etcd-servers-overrides=x]"),
-            Err(NoFlag)
-        );
-        assert_eq!(
-            container("[kube-apiserver, --etcd-servers=$(ETCD)]"),
-            Err(Variables)
-        );
+        assert_eq!(container("[kube-apiserver, --etcd-servers-overrides=x]"), Err(NoFlag));
+        assert_eq!(container("[kube-apiserver, --etcd-servers=$(ETCD)]"), Err(Variables));
         assert_eq!(
             container("[sh, -c, 'exec kube-apiserver --etcd-servers=https://10.0.0.1:2379']"),
             Err(Shell)
@@ -285,15 +256,9 @@ status: {}
         let all = format!("--v=2 --etcd-servers={} --x=\"a b\"", ENDPOINTS.join(","));
         assert_eq!(unit(&all).unwrap(), ENDPOINTS);
         assert_eq!(unit("$KUBE_API_ARGS"), Err(EtcdServersError::Variables));
-        assert_eq!(
-            unit("--etcd-servers=${ETCD_SERVERS}"),
-            Err(EtcdServersError::Variables)
-        );
+        assert_eq!(unit("--etcd-servers=${ETCD_SERVERS}"), Err(EtcdServersError::Variables));
         assert_eq!(unit("--v=2"), Err(EtcdServersError::NoFlag));
-        assert_eq!(
-            parse_unit("LoadState=not-found\n"),
-            Err(EtcdServersError::Absent)
-        );
+        assert_eq!(parse_unit("LoadState=not-found\n"), Err(EtcdServersError::Absent));
         assert_eq!(parse_unit(""), Err(EtcdServersError::Absent));
     }
 

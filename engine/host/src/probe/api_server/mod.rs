@@ -13,10 +13,8 @@ use crate::frame::Frame;
 use crate::names::{check_name, normalize_path};
 use crate::quote::{NulByte, words};
 
-pub(super) const SCRIPTS: &str = concat!(
-    include_str!("api_server.sh"),
-    include_str!("api_clients.sh")
-);
+pub(super) const SCRIPTS: &str =
+    concat!(include_str!("api_server.sh"), include_str!("api_clients.sh"));
 
 pub(super) fn calls(
     calls: &mut String,

@@ -12,11 +12,8 @@ use super::unknown;
 use crate::text::{escape_line, truncate};
 
 /// These replace a container as soon as it stops. Each has the start of its labels.
-const ORCHESTRATORS: [(&str, &str); 3] = [
-    ("Swarm", "com.docker.swarm."),
-    ("Nomad", "com.hashicorp.nomad."),
-    ("RKE", "io.rancher.rke."),
-];
+const ORCHESTRATORS: [(&str, &str); 3] =
+    [("Swarm", "com.docker.swarm."), ("Nomad", "com.hashicorp.nomad."), ("RKE", "io.rancher.rke.")];
 
 #[derive(Clone)]
 pub(super) struct OwnerUnit {
@@ -58,10 +55,8 @@ impl Candidate {
         let definition = defined.or_else(|| Some(found.as_ref()?.definition.clone()))?;
         let settings = definition.settings(references);
         // If the unit can't be understood, the container still says how to reach the member.
-        let current = found
-            .as_ref()
-            .filter(|_| settings.is_err())
-            .map(|found| found.definition.clone());
+        let current =
+            found.as_ref().filter(|_| settings.is_err()).map(|found| found.definition.clone());
         Some(Self {
             is_opaque: settings.is_err(),
             has_gap: definition.has_gap(),
@@ -95,11 +90,7 @@ impl Candidate {
             engine: self.definition.engine.clone(),
             name: self.name(),
             unit: self.unit.as_ref().map(|unit| unit.name.clone()),
-            compose_units: self
-                .compose_units
-                .iter()
-                .map(|unit| unit.name.clone())
-                .collect(),
+            compose_units: self.compose_units.iter().map(|unit| unit.name.clone()).collect(),
         }
     }
 
@@ -147,27 +138,18 @@ impl Candidate {
             ("restarting", _) | (_, Some("active" | "activating")) => "activating",
             _ => "inactive",
         };
-        let settings = self
-            .settings
-            .as_ref()
-            .ok()
-            .filter(|_| self.data_dir().is_ok());
+        let settings = self.settings.as_ref().ok().filter(|_| self.data_dir().is_ok());
         ServiceFacts {
             exists: true,
             enabled: match unit {
                 Some(unit) => matches!(&unit.at_boot[..], "enabled" | "generated"),
-                None => self
-                    .found
-                    .as_ref()
-                    .is_some_and(|found| found.starts_at_boot),
+                None => self.found.as_ref().is_some_and(|found| found.starts_at_boot),
             },
             active: active.to_owned(),
             pid: self.found.as_ref().map_or(0, |found| found.pid),
             restarts: self.found.as_ref().map_or(0, |found| found.restarts),
             next_start: settings.map(|settings| NextStart {
-                user: self
-                    .owner()
-                    .map_or("root".to_owned(), |user| user.to_string()),
+                user: self.owner().map_or("root".to_owned(), |user| user.to_string()),
                 settings: self.definition.settings_on_host(settings),
                 ..NextStart::default()
             }),
@@ -191,16 +173,13 @@ impl Candidate {
             (Some(found), _) if found.status == "exited" => {
                 format!("has exited with code {}", found.exit_code)
             }
-            (None, Some(unit)) => format!(
-                "isn't running, and {}.service is {}",
-                unit.name, unit.active
-            ),
+            (None, Some(unit)) => {
+                format!("isn't running, and {}.service is {}", unit.name, unit.active)
+            }
             _ => format!("is {}", self.status()),
         };
-        if let Some(found) = self
-            .found
-            .as_ref()
-            .filter(|found| !found.error.is_empty() && !self.runs())
+        if let Some(found) =
+            self.found.as_ref().filter(|found| !found.error.is_empty() && !self.runs())
         {
             state += &format!(": {}", truncate(&escape_line(found.error.as_bytes()), 300));
         }
@@ -227,11 +206,7 @@ impl Candidate {
     fn twin_options(&self) -> Vec<String> {
         let mounts = self.definition.mounts.iter();
         let mounts = mounts.filter_map(|mount| {
-            Some(format!(
-                "--volume={}:{}",
-                mount.source.as_ref().ok()?,
-                mount.target
-            ))
+            Some(format!("--volume={}:{}", mount.source.as_ref().ok()?, mount.target))
         });
         // The run reads the twin's log, and gives it the member list.
         let is_kept = |flag: &str| {
@@ -241,11 +216,8 @@ impl Candidate {
                     .iter()
                     .any(|start| flag.starts_with(start))
         };
-        let settings = self
-            .settings
-            .iter()
-            .flat_map(Settings::iter)
-            .filter(|(flag, _)| is_kept(flag));
+        let settings =
+            self.settings.iter().flat_map(Settings::iter).filter(|(flag, _)| is_kept(flag));
         let variables = settings
             .map(|(flag, setting)| format!("--env={}={}", variable_of(flag), setting.value));
         let program = [
@@ -269,9 +241,8 @@ impl Candidate {
             ));
         }
         let labels = || self.found.iter().flat_map(|found| &found.labels);
-        let orchestrator = ORCHESTRATORS
-            .iter()
-            .find(|(_, start)| labels().any(|label| label.starts_with(start)));
+        let orchestrator =
+            ORCHESTRATORS.iter().find(|(_, start)| labels().any(|label| label.starts_with(start)));
         let (what, help) = match (&self.settings, self.data_dir(), &self.unit) {
             (Err(why), ..) => match &self.doubt {
                 Some(doubt) => (doubt.what.clone(), doubt.help.clone()),
@@ -301,10 +272,6 @@ impl Candidate {
                 ),
             },
         };
-        Some(ContainerObstacle {
-            what,
-            help,
-            explains_silence: !self.runs(),
-        })
+        Some(ContainerObstacle { what, help, explains_silence: !self.runs() })
     }
 }

@@ -37,9 +37,7 @@ pub(super) fn choose<'a>(
     let has_dir = |c: &Candidate| c.data_dir().is_ok_and(|dir| dir == spec.data_dir);
     let is_open = may_guess(spec, facts);
     let sets = |c: &Candidate, flag, value: &str| {
-        c.settings
-            .as_ref()
-            .is_ok_and(|settings| settings.value(flag) == value)
+        c.settings.as_ref().is_ok_and(|settings| settings.value(flag) == value)
     };
     // The first rule that any container meets decides.
     let rules: [&dyn Fn(&Candidate) -> bool; 6] = [
@@ -58,11 +56,7 @@ pub(super) fn choose<'a>(
         |rule: &dyn Fn(&Candidate) -> bool| Vec::from_iter(all.iter().filter(|c| rule(c)));
     let mut found = match &spec.container {
         Some(name) => meeting(&|c| c.is_called(name)),
-        None => rules
-            .into_iter()
-            .map(meeting)
-            .find(|found| !found.is_empty())
-            .unwrap_or_default(),
+        None => rules.into_iter().map(meeting).find(|found| !found.is_empty()).unwrap_or_default(),
     };
     // Only the inventory can say that the member has moved to another container.
     let is_declared = |c: &Candidate| {
@@ -87,10 +81,7 @@ pub(super) fn choose<'a>(
         ([], _, None) => Ok(None),
         ([], _, Some(name)) => Err(missing(name, all, facts)),
         (several, ..) => Err(unknown(
-            format!(
-                "several containers run etcd: {}",
-                names(several.iter().copied())
-            ),
+            format!("several containers run etcd: {}", names(several.iter().copied())),
             "set `etcd_container` to the member's container; give each member a line of its own in the inventory",
         )),
     }
@@ -129,27 +120,17 @@ impl EarlierMember {
 fn has_other_member(spec: &MemberSpec, facts: &HostFacts) -> bool {
     let is_set_up = facts.services.get(&spec.unit).is_some_and(|unit| {
         unit.problem.is_some()
-            || unit
-                .next_start
-                .as_ref()
-                .is_some_and(|next| has_member_settings(&next.settings))
+            || unit.next_start.as_ref().is_some_and(|next| has_member_settings(&next.settings))
     });
     let mut launchers = facts.etcd_processes.iter().map(|process| &process.launcher);
     is_set_up
-        || launchers.any(|launcher| {
-            matches!(
-                launcher,
-                Launcher::Unit(_) | Launcher::Pod | Launcher::Other
-            )
-        })
+        || launchers
+            .any(|launcher| matches!(launcher, Launcher::Unit(_) | Launcher::Pod | Launcher::Other))
 }
 
 /// Whether nothing but a container could be the member.
 pub(super) fn may_guess(spec: &MemberSpec, facts: &HostFacts) -> bool {
-    let has_unit = facts
-        .services
-        .get(&spec.unit)
-        .is_some_and(|unit| unit.next_start.is_some());
+    let has_unit = facts.services.get(&spec.unit).is_some_and(|unit| unit.next_start.is_some());
     spec.install == Install::Present && !has_unit && !has_other_member(spec, facts)
 }
 
@@ -170,10 +151,7 @@ fn may_have_peers(candidate: &Candidate) -> bool {
     let Ok(settings) = &candidate.settings else {
         return true;
     };
-    settings
-        .list("listen-peer-urls")
-        .filter_map(EndpointUrl::parse)
-        .any(|url| !url.is_loopback())
+    settings.list("listen-peer-urls").filter_map(EndpointUrl::parse).any(|url| !url.is_loopback())
         && (settings.list("initial-cluster").count() > 1 || candidate.definition.network.is_hosts)
 }
 
@@ -185,11 +163,7 @@ fn names<'a>(candidates: impl Iterator<Item = &'a Candidate>) -> String {
 
 fn missing(name: &str, others: &[Candidate], facts: &HostFacts) -> ContainerObstacle {
     let what = format!("neither Docker nor Podman shows a container `{name}` with etcd");
-    if facts
-        .etcd_processes
-        .iter()
-        .any(|p| p.launcher == Launcher::RootlessContainer)
-    {
+    if facts.etcd_processes.iter().any(|p| p.launcher == Launcher::RootlessContainer) {
         return rootless();
     }
     match others {
@@ -197,10 +171,7 @@ fn missing(name: &str, others: &[Candidate], facts: &HostFacts) -> ContainerObst
             format!("{what} to `{}`", facts.user),
             format!("{BECOME_HELP}; rootless engines aren't supported"),
         ),
-        [] => unknown(
-            what,
-            format!("{IF_REMOVED}; rootless engines aren't supported"),
-        ),
+        [] => unknown(what, format!("{IF_REMOVED}; rootless engines aren't supported")),
         _ => unknown(
             format!("{what}, only {}", names(others.iter())),
             format!("correct the name in the inventory; {IF_REMOVED}"),

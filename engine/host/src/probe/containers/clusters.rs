@@ -9,9 +9,8 @@ pub(super) fn group(candidates: &[Candidate]) -> Vec<Vec<String>> {
     let mut clusters: Vec<Vec<&Candidate>> = Vec::new();
     for new in candidates {
         let is_peer = |other: &&Candidate| lists(new, other) || lists(other, new);
-        let (joined, others): (Vec<_>, Vec<_>) = clusters
-            .into_iter()
-            .partition(|cluster| cluster.iter().any(is_peer));
+        let (joined, others): (Vec<_>, Vec<_>) =
+            clusters.into_iter().partition(|cluster| cluster.iter().any(is_peer));
         clusters = others;
         clusters.push(joined.into_iter().flatten().chain([new]).collect());
     }

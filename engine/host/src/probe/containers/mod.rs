@@ -61,11 +61,7 @@ pub(super) struct ContainerFrames {
 }
 
 fn unknown(what: String, help: impl Into<String>) -> ContainerObstacle {
-    ContainerObstacle {
-        what,
-        help: help.into(),
-        explains_silence: true,
-    }
+    ContainerObstacle { what, help: help.into(), explains_silence: true }
 }
 
 fn first_line(text: &str) -> String {
@@ -124,12 +120,7 @@ impl ProbeAnswers<'_> {
             }
             "engine-error" => {
                 let said = truncate(
-                    &escape_line(
-                        text.lines()
-                            .last()
-                            .unwrap_or("no answer in time")
-                            .as_bytes(),
-                    ),
+                    &escape_line(text.lines().last().unwrap_or("no answer in time").as_bytes()),
                     200,
                 );
                 let help = match self.facts.user.as_str() {
@@ -144,14 +135,9 @@ impl ProbeAnswers<'_> {
             "container-unit" => {
                 let mut lines = text.splitn(4, '\n').map(str::to_owned);
                 let mut line = || lines.next().unwrap_or_default();
-                frames.units.push((
-                    OwnerUnit {
-                        name: line(),
-                        active: line(),
-                        at_boot: line(),
-                    },
-                    line(),
-                ));
+                frames
+                    .units
+                    .push((OwnerUnit { name: line(), active: line(), at_boot: line() }, line()));
             }
             "referenced" => {
                 let query = self.member.and_then(|member| member.containers);
@@ -191,10 +177,7 @@ impl ProbeAnswers<'_> {
         let mut candidates = self.candidates(spec);
         self.add_evidence(&mut candidates, member);
         self.facts.container_clusters = clusters::group(&candidates);
-        for unit in candidates
-            .iter()
-            .filter_map(|candidate| candidate.unit.as_ref())
-        {
+        for unit in candidates.iter().filter_map(|candidate| candidate.unit.as_ref()) {
             self.forget_wrapper(&unit.name);
         }
         let chosen = choice::choose(
@@ -259,17 +242,13 @@ impl ProbeAnswers<'_> {
             match InspectedContainer::read_all(engine, output, references) {
                 Ok(all) => existing.extend(all),
                 Err(why) => {
-                    frames.failure = Some(unknown(
-                        why,
-                        format!("make `{engine} inspect` work on the host"),
-                    ))
+                    frames.failure =
+                        Some(unknown(why, format!("make `{engine} inspect` work on the host")))
                 }
             }
         }
         existing.retain(|found| {
-            !FOREIGN_LABELS
-                .iter()
-                .any(|label| found.labels.iter().any(|own| own == label))
+            !FOREIGN_LABELS.iter().any(|label| found.labels.iter().any(|own| own == label))
         });
         let mut all = Vec::new();
         for (unit, text) in &frames.units {
@@ -293,16 +272,8 @@ impl ProbeAnswers<'_> {
                 }
                 _ => found.definition.name == name || found.id == name,
             };
-            let found = existing
-                .iter()
-                .position(is_its)
-                .map(|at| existing.remove(at));
-            all.extend(Candidate::new(
-                defined,
-                found,
-                Some(unit.clone()),
-                references,
-            ));
+            let found = existing.iter().position(is_its).map(|at| existing.remove(at));
+            all.extend(Candidate::new(defined, found, Some(unit.clone()), references));
         }
         all.extend(
             existing
@@ -312,9 +283,7 @@ impl ProbeAnswers<'_> {
         let processes = &self.facts.etcd_processes;
         // Its image may have any name, and a script may start etcd.
         let is_named_member = |c: &Candidate| {
-            spec.container
-                .as_ref()
-                .is_some_and(|name| c.is_called(name))
+            spec.container.as_ref().is_some_and(|name| c.is_called(name))
                 && (!c.runs()
                     || processes.iter().any(|p| c.has(p))
                     || script::is_known(spec, "etcd_data_dir"))
@@ -365,18 +334,11 @@ impl ProbeAnswers<'_> {
             .any(|line| line == format!("{}-{}", container.engine, container.name));
         let mut service = chosen.service();
         let mut listeners = Vec::new();
-        if let Some(process) = self
-            .facts
-            .etcd_processes
-            .iter_mut()
-            .find(|process| chosen.has(process))
+        if let Some(process) =
+            self.facts.etcd_processes.iter_mut().find(|process| chosen.has(process))
         {
             service.pid = process.pid;
-            listeners = self
-                .etcd
-                .own_networks
-                .remove(&process.pid)
-                .unwrap_or_default();
+            listeners = self.etcd.own_networks.remove(&process.pid).unwrap_or_default();
             process.launcher = Launcher::Container(Some(container.name.clone()));
             if let (Some(found), Some(next)) = (&chosen.found, &service.next_start) {
                 self.etcd.mounts.remove(&process.pid);
@@ -391,14 +353,11 @@ impl ProbeAnswers<'_> {
             // The host's addresses and ports say nothing about the member's.
             self.facts.addresses.clear();
             for (port, listener) in &mut self.facts.ports {
-                let inner = spec
-                    .container_port
-                    .filter(|_| *port == spec.client_port)
-                    .unwrap_or(*port);
-                *listener = listeners.contains(&inner).then(|| Listener {
-                    command: "etcd".to_owned(),
-                    pid: service.pid,
-                });
+                let inner =
+                    spec.container_port.filter(|_| *port == spec.client_port).unwrap_or(*port);
+                *listener = listeners
+                    .contains(&inner)
+                    .then(|| Listener { command: "etcd".to_owned(), pid: service.pid });
             }
         }
         if service.next_start.is_none() && service.pid == 0 {
@@ -447,9 +406,7 @@ impl ProbeAnswers<'_> {
             p.launcher == Launcher::RootlessContainer && self.etcd.own_networks.contains_key(&p.pid)
         };
         if may_be_rootless && self.facts.etcd_processes.iter().any(is_shut_in) {
-            self.facts
-                .container_obstacle
-                .get_or_insert_with(choice::rootless);
+            self.facts.container_obstacle.get_or_insert_with(choice::rootless);
         }
     }
 }

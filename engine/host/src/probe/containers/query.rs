@@ -32,10 +32,8 @@ pub(in crate::probe) struct MemberImage {
 impl ContainerQuery {
     pub(super) fn compile(&self, spec: &MemberSpec) -> Result<String, NulByte> {
         let name = word(spec.container.as_deref().unwrap_or_default())?;
-        let mut calls = format!(
-            "containers {name}\ncontainer_units {}\n",
-            word(&unit_name(&spec.unit))?
-        );
+        let mut calls =
+            format!("containers {name}\ncontainer_units {}\n", word(&unit_name(&spec.unit))?);
         let records = [&spec.cluster, spec.host.as_str()].map(path_component);
         calls += &format!("earlier_member {}\n", word(&records.join("/"))?);
         for (at, reference) in self.references.iter().enumerate() {
@@ -58,17 +56,9 @@ impl ContainerQuery {
 
 impl MemberImage {
     pub(in crate::probe) fn compile_tools(&self, known: &KnownTools) -> Result<String, NulByte> {
-        let own = [
-            &self.container.engine,
-            &self.container.name,
-            &self.image,
-            &self.program_dir,
-        ];
+        let own = [&self.container.engine, &self.container.name, &self.image, &self.program_dir];
         let known = known.values().map(|(_, tool)| &tool.path);
-        Ok(format!(
-            "tools_of_image {}\n",
-            words(own.into_iter().chain(known))?
-        ))
+        Ok(format!("tools_of_image {}\n", words(own.into_iter().chain(known))?))
     }
 
     pub(in crate::probe) fn compile_log(&self) -> Result<String, NulByte> {

@@ -23,15 +23,9 @@ impl Candidate {
             return None;
         }
         let volumes = self.definition.mounts.iter().filter_map(|mount| {
-            Some(Volume {
-                on_host: mount.source.clone().ok()?,
-                mounted_at: mount.target.clone(),
-            })
+            Some(Volume { on_host: mount.source.clone().ok()?, mounted_at: mount.target.clone() })
         });
-        Some(DataOutsideVolumes {
-            data_dir: data_dir.to_owned(),
-            volumes: volumes.collect(),
-        })
+        Some(DataOutsideVolumes { data_dir: data_dir.to_owned(), volumes: volumes.collect() })
     }
 
     fn risk_of(&self, dir: &str) -> Option<ContainerProblem> {
@@ -48,10 +42,7 @@ impl Candidate {
             }
             // Compose doesn't remove the volumes that it didn't create.
             Storage::Volume(name) if name.starts_with(&format!("{}_", project?.name)) => {
-                let unit = self
-                    .compose_units
-                    .iter()
-                    .find(|unit| unit.removes_volumes)?;
+                let unit = self.compose_units.iter().find(|unit| unit.removes_volumes)?;
                 return Some(ContainerProblem {
                     what: format!(
                         "its data is on the volume {name}, which {}.service deletes with `compose down -v`",

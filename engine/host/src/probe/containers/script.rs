@@ -62,9 +62,7 @@ impl Candidate {
             (None, Some(_)) => false,
             (_, None) => {
                 self.settings.is_ok() && self.definition.fixes_data_dir()
-                    || suggested
-                        .as_ref()
-                        .is_some_and(|dir| references.has_database(dir))
+                    || suggested.as_ref().is_some_and(|dir| references.has_database(dir))
             }
         };
         let mut lacking = Vec::new();
@@ -92,24 +90,16 @@ impl Candidate {
         let mut urls = suggested.list(CLIENT_URLS).filter_map(EndpointUrl::parse);
         let published = self.definition.network.published.iter();
         let mut inner_ports = published.filter(|(outer, _)| *outer == spec.client_port);
-        let inner_port = inner_ports
-            .next()
-            .map_or(spec.client_port, |(_, inner)| *inner);
+        let inner_port = inner_ports.next().map_or(spec.client_port, |(_, inner)| *inner);
         let port = spec.container_port.unwrap_or(inner_port);
         let listener = (is_known(spec, "etcd_scheme") && !urls.any(has_scheme))
             .then(|| format!("{}://0.0.0.0:{port}", spec.scheme));
         let lacks_peer_url = is_known(spec, "etcd_peer_address") && !suggested.is_on(PEER_URLS);
         let wal_dir = spec.wal_dir.as_ref();
         let known = [
-            (
-                "name",
-                is_known(spec, "etcd_name").then(|| spec.name.clone()),
-            ),
+            ("name", is_known(spec, "etcd_name").then(|| spec.name.clone())),
             ("data-dir", data_dir.map(str::to_owned)),
-            (
-                "wal-dir",
-                wal_dir.and_then(|dir| self.definition.container_path(dir)),
-            ),
+            ("wal-dir", wal_dir.and_then(|dir| self.definition.container_path(dir))),
             (CLIENT_URLS, listener),
             (PEER_URLS, lacks_peer_url.then(|| spec.peer_url())),
         ];

@@ -32,23 +32,14 @@ fn plain(name: &str) -> Value {
 
 impl Host {
     fn with(containers: impl IntoIterator<Item = Value>) -> Self {
-        Self {
-            containers: containers.into_iter().collect(),
-            ..Self::default()
-        }
+        Self { containers: containers.into_iter().collect(), ..Self::default() }
     }
 
     /// Probes until nothing more has to be read, for an inventory that sets these variables.
     fn facts(&self, variables: &[(&str, &str)]) -> HostFacts {
-        let value = |name| {
-            variables
-                .iter()
-                .find(|(own, _)| *own == name)
-                .map(|(_, v)| (*v).to_owned())
-        };
-        let places = variables
-            .iter()
-            .map(|(name, _)| ((*name).to_owned(), "a.inv:1".to_owned()));
+        let value =
+            |name| variables.iter().find(|(own, _)| *own == name).map(|(_, v)| (*v).to_owned());
+        let places = variables.iter().map(|(name, _)| ((*name).to_owned(), "a.inv:1".to_owned()));
         let spec = MemberSpec {
             unit: "etcd".to_owned(),
             client_port: 2379,
@@ -59,21 +50,11 @@ impl Host {
         };
         let (request, mut query) = (ProbeRequest::default(), ContainerQuery::default());
         loop {
-            let member = ProbedMember {
-                spec: &spec,
-                is_alone: true,
-                containers: Some(&query),
-            };
+            let member = ProbedMember { spec: &spec, is_alone: true, containers: Some(&query) };
             let mut answers = ProbeAnswers::new(&request, Some(member));
             let mut read = |head: &str, text: &str| {
                 let head = head.split(' ').map(str::to_owned).collect();
-                answers.read(
-                    &Frame {
-                        head,
-                        payload: text.into(),
-                    },
-                    &KnownTools::new(),
-                );
+                answers.read(&Frame { head, payload: text.into() }, &KnownTools::new());
             };
             read("engines", "/usr/bin/docker");
             read("containers docker", &json!(self.containers).to_string());
@@ -113,14 +94,10 @@ fn takes_no_other_container_for_one_that_is_gone() {
     assert_eq!(host.member(&[]), "/srv/search");
     host.databases = vec!["/srv/store"];
     assert!(
-        host.member(&[])
-            .starts_with("no container has the member's data, which is in /srv/store")
+        host.member(&[]).starts_with("no container has the member's data, which is in /srv/store")
     );
     host.frames = vec![("earlier-container", "store\n/srv/store\n")];
-    assert!(
-        host.member(&[])
-            .starts_with("the member's container, store, is gone")
-    );
+    assert!(host.member(&[]).starts_with("the member's container, store, is gone"));
     assert_eq!(host.member(&[("etcd_container", "search")]), "/srv/search");
     host.containers.push(plain("store"));
     assert_eq!(host.member(&[]), "/srv/store");
@@ -130,21 +107,12 @@ fn takes_no_other_container_for_one_that_is_gone() {
 fn needs_evidence_for_the_data_directory_of_a_script() {
     let named = ("etcd_container", "app");
     let mut host = Host::with([container("app", "/start", &["ETCD_DATA_DIR=/data/a"])]);
-    assert!(
-        host.member(&[named])
-            .contains("set `etcd_data_dir=/srv/app/a`")
-    );
-    assert_eq!(
-        host.member(&[named, ("etcd_data_dir", "/srv/app/b")]),
-        "/srv/app/b"
-    );
+    assert!(host.member(&[named]).contains("set `etcd_data_dir=/srv/app/a`"));
+    assert_eq!(host.member(&[named, ("etcd_data_dir", "/srv/app/b")]), "/srv/app/b");
     host.databases = vec!["/srv/app/a"];
     assert_eq!(host.member(&[named]), "/srv/app/a");
     host.frames = vec![("earlier-member", "/srv/app/b\n")];
-    assert!(
-        host.member(&[named])
-            .contains("set `etcd_data_dir=/srv/app/b`")
-    );
+    assert!(host.member(&[named]).contains("set `etcd_data_dir=/srv/app/b`"));
     host.containers[0]["State"] = json!({"Status": "running", "Pid": 7});
     host.frames = vec![("etcd 7 0 0", "/\n/docker\nETCD_DATA_DIR=/data/c\n=\netcd\n")];
     assert_eq!(host.member(&[named]), "/srv/app/c");
@@ -156,10 +124,7 @@ fn names_every_variable_that_a_script_hides() {
     script["Config"]["Image"] = json!("app:1");
     let host = Host::with([script]);
     let mut variables = vec![("etcd_container", "app")];
-    assert!(
-        host.member(&variables)
-            .contains("set `etcd_data_dir=DIRECTORY`, `etcd_scheme`")
-    );
+    assert!(host.member(&variables).contains("set `etcd_data_dir=DIRECTORY`, `etcd_scheme`"));
     variables.extend([("etcd_data_dir", "/srv/app"), ("etcd_scheme", "https")]);
     assert_eq!(host.member(&variables), "/srv/app");
 }
@@ -178,19 +143,11 @@ fn reports_the_volumes_of_a_container_whose_data_is_on_none() {
 
 #[test]
 fn says_how_the_data_would_be_lost() {
-    let risk = |host: &Host| {
-        host.facts(&[])
-            .container
-            .unwrap()
-            .data_risk
-            .map(|risk| risk.what)
-    };
+    let risk = |host: &Host| host.facts(&[]).container.unwrap().data_risk.map(|risk| risk.what);
     assert_eq!(risk(&Host::with([plain("app")])), None);
     let mut host = Host::with([container("app", "etcd", &[])]);
     assert!(
-        risk(&host)
-            .unwrap()
-            .contains("/default.etcd isn't on a volume: removing the container")
+        risk(&host).unwrap().contains("/default.etcd isn't on a volume: removing the container")
     );
     host.containers = vec![plain("app")];
     host.containers[0]["Config"]["Labels"] = json!({"com.docker.compose.project": "shop"});
@@ -208,11 +165,7 @@ fn says_how_the_data_would_be_lost() {
             .unwrap()
             .contains("after `docker compose down`, etcd starts empty")
     );
-    assert!(
-        on_volume("shop_data")
-            .unwrap()
-            .contains("shop.service deletes")
-    );
+    assert!(on_volume("shop_data").unwrap().contains("shop.service deletes"));
     assert_eq!(on_volume("external"), None);
 }
 
@@ -226,13 +179,7 @@ fn refuses_to_hold_a_container_that_podman_4_starts_at_boot() {
     assert_eq!(host.facts(&[]).container.unwrap().hold_problem, None);
     host.frames.push(("fixed-restart-policy", ""));
     assert!(
-        host.facts(&[])
-            .container
-            .unwrap()
-            .hold_problem
-            .unwrap()
-            .what
-            .contains("Podman before 5.1")
+        host.facts(&[]).container.unwrap().hold_problem.unwrap().what.contains("Podman before 5.1")
     );
 }
 
@@ -246,12 +193,7 @@ fn groups_containers_by_their_clusters() {
         found["HostConfig"]["NetworkMode"] = json!(project);
         found
     };
-    let host = Host::with([
-        member("x", "a"),
-        plain("search"),
-        member("y", "b"),
-        member("x", "b"),
-    ]);
+    let host = Host::with([member("x", "a"), plain("search"), member("y", "b"), member("x", "b")]);
     let expected = [&["search"][..], &["x-a", "x-b"], &["y-b"]];
     assert_eq!(host.facts(&[]).container_clusters, expected);
 }

@@ -31,11 +31,7 @@ pub(super) fn calls(
     let Some(query) = &request.copies else {
         return Ok(());
     };
-    let classifier = if query.extent == CopySearch::Complete {
-        CLASSIFIER
-    } else {
-        ""
-    };
+    let classifier = if query.extent == CopySearch::Complete { CLASSIFIER } else { "" };
     let places = context.search_path.unwrap_or("/").replace(':', "\n");
     let arguments = words([&query.data_dir, &query.wal_dir, &places, classifier])?;
     calls.push_str(&format!("search_copies {arguments}\n"));
@@ -50,24 +46,18 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
 
 fn parse_copies(text: &str) -> SearchResult {
     let mut result = SearchResult::default();
-    let mut lines = text
-        .lines()
-        .filter_map(|line| line.split_once(' '))
-        .peekable();
+    let mut lines = text.lines().filter_map(|line| line.split_once(' ')).peekable();
     while let Some((word, rest)) = lines.next() {
         let parts = std::iter::from_fn(|| lines.next_if(|(word, _)| *word == "part"));
         let parts: Vec<_> = parts.filter_map(|(_, part)| Part::parse(part)).collect();
         if word == "stopped" {
-            result
-                .stops
-                .extend(describe_stop(rest).filter(|new| !result.stops.contains(new)));
+            result.stops.extend(describe_stop(rest).filter(|new| !result.stops.contains(new)));
         } else if let (Some(kind), Some(first)) = (kind_of(word), parts.first()) {
             // The path becomes a value of `-e`, where braces would start a template.
             let Some(path) = normalize_path(rest).ok().filter(|path| !path.contains('{')) else {
-                result.stops.push(format!(
-                    "rename {} to have it read",
-                    escape_line(rest.as_bytes())
-                ));
+                result
+                    .stops
+                    .push(format!("rename {} to have it read", escape_line(rest.as_bytes())));
                 continue;
             };
             let writers = parts.iter().flat_map(|part| &part.writers);
@@ -113,10 +103,6 @@ impl<'a> Part<'a> {
         let mut writers = vec![user];
         writers.extend((mode & 0o020 != 0).then_some(group));
         writers.extend((mode & 0o002 != 0).then_some("anyone"));
-        Some(Self {
-            size,
-            modified_s,
-            writers,
-        })
+        Some(Self { size, modified_s, writers })
     }
 }

@@ -24,11 +24,7 @@ pub(super) fn v2_store_calls(calls: &mut String, request: &ProbeRequest) -> Resu
     let Some(query) = &request.v2_store else {
         return Ok(());
     };
-    call(
-        calls,
-        "v2_keys",
-        &normalize_paths([&query.snap_dir, &query.wal_dir]),
-    )
+    call(calls, "v2_keys", &normalize_paths([&query.snap_dir, &query.wal_dir]))
 }
 
 pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {

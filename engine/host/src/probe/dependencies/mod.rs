@@ -47,9 +47,7 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
 impl ProbeAnswers<'_> {
     fn read_account(&mut self, frame: &Frame) {
         let [pid, capabilities] = frame.arguments();
-        let capabilities = capabilities
-            .word()
-            .and_then(|hex| u64::from_str_radix(hex, 16).ok());
+        let capabilities = capabilities.word().and_then(|hex| u64::from_str_radix(hex, 16).ok());
         let text = frame.text();
         let (Some(pid), Some(capabilities), Some((user, groups))) =
             (pid.number(), capabilities, text.split_once('\n'))
@@ -66,9 +64,7 @@ impl ProbeAnswers<'_> {
     }
 
     fn read_start_files(&mut self, text: &str) {
-        let paths = text
-            .lines()
-            .map(|path| path.trim_end_matches(" (deleted)").to_owned());
+        let paths = text.lines().map(|path| path.trim_end_matches(" (deleted)").to_owned());
         self.facts.start_files.extend(paths);
     }
 

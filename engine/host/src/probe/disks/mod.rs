@@ -55,28 +55,19 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
 
 impl ProbeAnswers<'_> {
     fn read_disks(&mut self, text: &str) {
-        for (requested, line) in normalize_paths(&self.request.disks)
-            .into_iter()
-            .zip(text.lines().skip(1))
+        for (requested, line) in
+            normalize_paths(&self.request.disks).into_iter().zip(text.lines().skip(1))
         {
             let mut words = line.split_whitespace();
             let mut number = || words.next().and_then(|w| w.parse().ok()).unwrap_or(0);
             let (available, total) = (number(), number());
             let mount = words.collect::<Vec<_>>().join(" ");
-            for key in self
-                .request
-                .disks
-                .iter()
-                .filter(|d| normalize_path(d).as_ref() == Ok(&requested))
+            for key in
+                self.request.disks.iter().filter(|d| normalize_path(d).as_ref() == Ok(&requested))
             {
-                self.facts.disks.insert(
-                    key.clone(),
-                    DiskFacts {
-                        available,
-                        total,
-                        mount: mount.clone(),
-                    },
-                );
+                self.facts
+                    .disks
+                    .insert(key.clone(), DiskFacts { available, total, mount: mount.clone() });
             }
         }
     }

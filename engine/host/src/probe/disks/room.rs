@@ -11,10 +11,7 @@ pub(super) fn parse(text: &str, request: &ProbeRequest) -> Option<Rooms> {
     let for_undo_copies = lines.next()??;
     let dirs = room_dirs(request).into_iter();
     let by_directory = dirs.map(|dir| Some((dir, lines.next()??)));
-    Some(Rooms {
-        for_undo_copies,
-        by_directory: by_directory.collect::<Option<_>>()?,
-    })
+    Some(Rooms { for_undo_copies, by_directory: by_directory.collect::<Option<_>>()? })
 }
 
 fn parse_line(line: &str) -> Option<Room> {

@@ -29,12 +29,7 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
 impl ProbeAnswers<'_> {
     fn read_distribution(&mut self, frame: &Frame) {
         // A host that has moved to another distribution may still have the old one's unit.
-        if self
-            .facts
-            .server
-            .as_ref()
-            .is_some_and(|known| known.has_etcd_data)
-        {
+        if self.facts.server.as_ref().is_some_and(|known| known.has_etcd_data) {
             return;
         }
         if let Some(server) = distribution_of(frame).and_then(|kind| parse(kind, &frame.text())) {
@@ -52,9 +47,7 @@ impl ProbeAnswers<'_> {
         }
         let text = frame.text();
         if server.distribution == Distribution::K0s {
-            let name = runbook_pki::inspect(&text)
-                .ok()
-                .and_then(|found| found.common_name);
+            let name = runbook_pki::inspect(&text).ok().and_then(|found| found.common_name);
             server.peer_address = server.peer_address.or_else(|| name?.parse().ok());
             server.etcd = usual_settings(server, &self.facts.hostname, member.spec);
             return;
@@ -63,9 +56,7 @@ impl ProbeAnswers<'_> {
         match SettingsFile::new(&path, Format::ConfigFile, text).settings() {
             Ok(written) if written.get("data-dir").is_some() => {
                 server.etcd = written;
-                server
-                    .etcd
-                    .set(CONFIG_FILE, &path, server.distribution.name());
+                server.etcd.set(CONFIG_FILE, &path, server.distribution.name());
             }
             // The file is lost with the data.
             _ => server.etcd = usual_settings(server, &member.spec.name, member.spec),
@@ -81,9 +72,8 @@ fn distribution_of(frame: &Frame) -> Option<Distribution> {
 /// None for an agent: RKE2 installs the server's unit there, too.
 fn parse(distribution: Distribution, text: &str) -> Option<Server> {
     let all = |name: &'static str| {
-        let values = text
-            .lines()
-            .filter_map(move |line| line.strip_prefix(name)?.strip_prefix('='));
+        let values =
+            text.lines().filter_map(move |line| line.strip_prefix(name)?.strip_prefix('='));
         values.filter(|value| !value.is_empty()).map(str::to_owned)
     };
     let one = |name| all(name).next();
@@ -151,9 +141,7 @@ fn split_off_secrets(command: &str) -> (Vec<String>, Vec<String>) {
         !is_public && (name == "-t" || SECRET_WORDS.iter().any(|secret| word.contains(secret)))
     };
     let secret = words.extract_if(.., is_secret);
-    let names = secret
-        .filter_map(|flag| Some(flag.split_once('=')?.0.to_owned()))
-        .collect();
+    let names = secret.filter_map(|flag| Some(flag.split_once('=')?.0.to_owned())).collect();
     (words, names)
 }
 
@@ -163,16 +151,11 @@ fn usual_settings(server: &Server, name: &str, spec: &MemberSpec) -> Settings {
         Distribution::K3s | Distribution::Rke2 => (
             "server/tls/etcd",
             "0.0.0.0",
-            [
-                ("", "server-client", "server-ca"),
-                ("peer-", "peer-server-client", "peer-ca"),
-            ],
+            [("", "server-client", "server-ca"), ("peer-", "peer-server-client", "peer-ca")],
         ),
-        Distribution::K0s => (
-            "pki/etcd",
-            "127.0.0.1",
-            [("", "server", "ca"), ("peer-", "peer", "ca")],
-        ),
+        Distribution::K0s => {
+            ("pki/etcd", "127.0.0.1", [("", "server", "ca"), ("peer-", "peer", "ca")])
+        }
     };
     let peer_url = match server.peer_address.or(spec.peer_address().parse().ok()) {
         Some(IpAddr::V6(address)) => format!("https://[{address}]:2380"),
@@ -183,20 +166,14 @@ fn usual_settings(server: &Server, name: &str, spec: &MemberSpec) -> Settings {
     let mut set = |flag: &str, value: &str| settings.set(flag, value, server.distribution.name());
     set("name", name);
     set("data-dir", &server.data_dir());
-    set(
-        "listen-client-urls",
-        &format!("https://{client_address}:2379"),
-    );
+    set("listen-client-urls", &format!("https://{client_address}:2379"));
     set("listen-peer-urls", &peer_url);
     set("initial-advertise-peer-urls", &peer_url);
     let dir = format!("{}/{tls}", server.home);
     for (side, own, ca) in files {
         set(&format!("{side}cert-file"), &format!("{dir}/{own}.crt"));
         set(&format!("{side}key-file"), &format!("{dir}/{own}.key"));
-        set(
-            &format!("{side}trusted-ca-file"),
-            &format!("{dir}/{ca}.crt"),
-        );
+        set(&format!("{side}trusted-ca-file"), &format!("{dir}/{ca}.crt"));
     }
     settings
 }
@@ -210,28 +187,17 @@ mod tests {
         use Datastore::{Etcd, External, Sqlite};
         use Distribution::{K0s, K3s, Rke2};
         for (distribution, lines, expected) in [
-            (
-                K3s,
-                "has=server/db/etcd/member\nhas=server/db/state.db",
-                Some(Etcd),
-            ),
+            (K3s, "has=server/db/etcd/member\nhas=server/db/state.db", Some(Etcd)),
             (K3s, "has=server/tls", Some(Etcd)),
             (K3s, "server=https://first:6443", Some(Etcd)),
             (K3s, "has=server/tls\nhas=server/db/state.db", Some(Sqlite)),
             (K3s, "has=server/tls\nexternal=true", Some(External)),
-            (
-                Rke2,
-                "has=agent\nhas=server\ndisable-etcd=true",
-                Some(External),
-            ),
+            (Rke2, "has=agent\nhas=server\ndisable-etcd=true", Some(External)),
             (Rke2, "has=agent", None),
             (K0s, "has=pki/etcd/ca.crt", Some(Etcd)),
             (K0s, "has=db/state.db", Some(Sqlite)),
         ] {
-            let server = parse(
-                distribution,
-                &format!("command=x\nhome=/h\nconfig=/c\n{lines}"),
-            );
+            let server = parse(distribution, &format!("command=x\nhome=/h\nconfig=/c\n{lines}"));
             assert_eq!(server.map(|server| server.datastore), expected, "{lines}");
         }
     }
@@ -241,10 +207,7 @@ mod tests {
         let (words, left_out) = split_off_secrets(
             "/bin/k3s server --token hush --secrets-encryption -d /srv --etcd-s3-secret-key=hush --token-file /t -t hush",
         );
-        assert_eq!(
-            words.join(" "),
-            "/bin/k3s server --secrets-encryption -d=/srv --token-file=/t"
-        );
+        assert_eq!(words.join(" "), "/bin/k3s server --secrets-encryption -d=/srv --token-file=/t");
         assert_eq!(left_out, ["--token", "--etcd-s3-secret-key", "-t"]);
     }
 }

@@ -90,14 +90,7 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
         "written" => answers.read_written(&frame.text()),
         "unlisted" => answers.unlisted = frame.text().lines().map(str::to_owned).collect(),
         "secret-files" => answers.read_secret_files(&frame.text()),
-        "linked-dir" => {
-            answers
-                .facts
-                .dirs
-                .entry(frame.text())
-                .or_default()
-                .is_linked = true
-        }
+        "linked-dir" => answers.facts.dirs.entry(frame.text()).or_default().is_linked = true,
         "names" => answers.read_names(frame),
         "unwritable" => {
             let dir = frame.subject(&answers.request.dirs);
@@ -131,10 +124,8 @@ impl ProbeAnswers<'_> {
     fn read_stats(&mut self, payload: &[u8]) {
         let fields: Vec<&[u8]> = payload.split(|b| *b == 0).collect();
         for pair in fields.as_chunks::<2>().0 {
-            let (facts, name) = (
-                String::from_utf8_lossy(pair[0]),
-                String::from_utf8_lossy(pair[1]),
-            );
+            let (facts, name) =
+                (String::from_utf8_lossy(pair[0]), String::from_utf8_lossy(pair[1]));
             if let Some(stat) = parse_stat(&facts) {
                 self.stats.insert(name.into_owned(), stat);
             }
@@ -151,9 +142,8 @@ impl ProbeAnswers<'_> {
             // name has escapes. `--zero` would avoid those, but only since coreutils 8.30.
             let text = line.strip_prefix('\\').unwrap_or(line);
             if let (Some(hex), Some(name)) = (text.get(..64), text.get(66..)) {
-                let parts = name
-                    .split("\\\\")
-                    .map(|part| part.replace("\\n", "\n").replace("\\r", "\r"));
+                let parts =
+                    name.split("\\\\").map(|part| part.replace("\\n", "\n").replace("\\r", "\r"));
                 let name = if text == line {
                     name.to_owned()
                 } else {
@@ -167,11 +157,7 @@ impl ProbeAnswers<'_> {
     fn read_obstacle(&mut self, frame: &Frame, kind: fn(String) -> Obstacle) {
         if let Some(requested) = frame.subject(&self.request.dirs) {
             let path = String::from_utf8_lossy(&frame.payload).into_owned();
-            self.facts
-                .dirs
-                .entry(requested.clone())
-                .or_default()
-                .obstacle = Some(kind(path));
+            self.facts.dirs.entry(requested.clone()).or_default().obstacle = Some(kind(path));
         }
     }
 
@@ -180,25 +166,15 @@ impl ProbeAnswers<'_> {
             return;
         };
         let names = frame.payload.split(|b| *b == 0).filter(|n| !n.is_empty());
-        let entries = names
-            .map(|n| String::from_utf8_lossy(n).into_owned())
-            .collect();
-        self.facts
-            .dirs
-            .entry(requested.clone())
-            .or_default()
-            .entries = entries;
+        let entries = names.map(|n| String::from_utf8_lossy(n).into_owned()).collect();
+        self.facts.dirs.entry(requested.clone()).or_default().entries = entries;
     }
 
     /// Reads the contents of several files, one after another, each cut at its limit. A file that
     /// no longer matches its hash has changed in the meantime, and is skipped.
     fn read_contents(&mut self, frame: &Frame) {
         let mut rest = frame.payload.as_slice();
-        let indices = frame
-            .head
-            .iter()
-            .skip(1)
-            .filter_map(|w| w.parse::<usize>().ok());
+        let indices = frame.head.iter().skip(1).filter_map(|w| w.parse::<usize>().ok());
         for at in indices {
             let query = self.request.files.get(at);
             let found = query.and_then(|q| Some((q.content_limit, normalize_path(&q.path).ok()?)));
@@ -229,9 +205,7 @@ impl ProbeAnswers<'_> {
 
     fn read_tree(&mut self, frame: &Frame) {
         let path = frame.subject(&self.request.trees);
-        self.facts
-            .trees
-            .extend(path.cloned().zip(tree::parse(&frame.text())));
+        self.facts.trees.extend(path.cloned().zip(tree::parse(&frame.text())));
     }
 
     fn read_certificate(&mut self, frame: &Frame) {
@@ -254,40 +228,23 @@ impl ProbeAnswers<'_> {
 
     pub(super) fn add_files(&mut self) {
         for (at, query) in self.request.files.iter().enumerate() {
-            let Some(stat) = normalize_path(&query.path)
-                .ok()
-                .and_then(|p| self.stats.get(&p).cloned())
+            let Some(stat) =
+                normalize_path(&query.path).ok().and_then(|p| self.stats.get(&p).cloned())
             else {
-                self.facts
-                    .files
-                    .insert(query.path.clone(), FileFacts::default());
+                self.facts.files.insert(query.path.clone(), FileFacts::default());
                 continue;
             };
-            let text = self
-                .contents
-                .get(&at)
-                .filter(|bytes| bytes.len() as u64 <= query.content_limit);
+            let text =
+                self.contents.get(&at).filter(|bytes| bytes.len() as u64 <= query.content_limit);
             let hash = match text {
                 Some(bytes) => Some(hex::encode(Sha256::digest(bytes))),
-                None => normalize_path(&query.path)
-                    .ok()
-                    .and_then(|p| self.hashes.get(&p).cloned()),
+                None => normalize_path(&query.path).ok().and_then(|p| self.hashes.get(&p).cloned()),
             };
             let content = text.and_then(|bytes| String::from_utf8(bytes.clone()).ok());
-            let Stat {
-                kind,
-                mode,
-                owner,
-                group,
-                size,
-                modified_s,
-                ..
-            } = stat;
+            let Stat { kind, mode, owner, group, size, modified_s, .. } = stat;
             let path = normalize_path(&query.path).unwrap_or_default();
             let is_recorded = |hash| self.written.contains(&(path.clone(), hash));
-            let has_signature = content
-                .as_deref()
-                .is_some_and(|text| text.starts_with(SIGNATURE));
+            let has_signature = content.as_deref().is_some_and(|text| text.starts_with(SIGNATURE));
             let secret = self.secret_files.contains(&path)
                 || self.request.secret_files.contains(&query.path);
             let is_recorded =
@@ -311,35 +268,23 @@ impl ProbeAnswers<'_> {
         for requested in &self.request.unread_files {
             let path = normalize_path(requested).unwrap_or_default();
             let stat = self.stats.get(&path).cloned().unwrap_or_default();
-            self.facts
-                .files
-                .entry(requested.clone())
-                .or_insert(FileFacts {
-                    kind: stat.kind,
-                    mode: stat.mode,
-                    owner: stat.owner,
-                    group: stat.group,
-                    size: stat.size,
-                    target: self.targets.get(&path).cloned(),
-                    ..FileFacts::default()
-                });
+            self.facts.files.entry(requested.clone()).or_insert(FileFacts {
+                kind: stat.kind,
+                mode: stat.mode,
+                owner: stat.owner,
+                group: stat.group,
+                size: stat.size,
+                target: self.targets.get(&path).cloned(),
+                ..FileFacts::default()
+            });
         }
     }
 
     pub(super) fn add_dirs(&mut self) {
         for requested in &self.request.dirs {
             let facts = self.facts.dirs.entry(requested.clone()).or_default();
-            if let Some(stat) = normalize_path(requested)
-                .ok()
-                .and_then(|p| self.stats.get(&p))
-            {
-                let DirFacts {
-                    exists,
-                    mode,
-                    owner,
-                    group,
-                    ..
-                } = facts;
+            if let Some(stat) = normalize_path(requested).ok().and_then(|p| self.stats.get(&p)) {
+                let DirFacts { exists, mode, owner, group, .. } = facts;
                 (*exists, *mode) = (stat.kind == FileKind::Dir, stat.mode);
                 (*owner, *group) = (stat.owner.clone(), stat.group.clone());
             }
@@ -352,11 +297,7 @@ fn parse_stat(text: &str) -> Option<Stat> {
     let mut words = text.splitn(8, ' ');
     let raw = u32::from_str_radix(words.next()?, 16).ok()?;
     let name_or_id = |number: &str, name: &str| {
-        if name == "UNKNOWN" {
-            number.to_owned()
-        } else {
-            name.to_owned()
-        }
+        if name == "UNKNOWN" { number.to_owned() } else { name.to_owned() }
     };
     let owner = name_or_id(words.next()?, words.next()?);
     let group = name_or_id(words.next()?, words.next()?);

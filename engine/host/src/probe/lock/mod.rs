@@ -61,11 +61,7 @@ mod tests {
     fn reads_the_run_of_a_lock_with_invalid_json() {
         assert_eq!(
             parse_lock("r1\n{"),
-            Some(LockFacts {
-                run: "r1".into(),
-                holder: String::new(),
-                since: String::new()
-            })
+            Some(LockFacts { run: "r1".into(), holder: String::new(), since: String::new() })
         );
         assert_eq!(parse_lock(""), None);
     }

@@ -27,12 +27,8 @@ const NO_UNIT: &str = "runbook-none";
 /// An etcd without a leader logs that every 7 seconds at the least. It logs that it has found one
 /// only at the level `info`, so an older line says nothing about now.
 const FRESH_MS: i64 = 10_000;
-const WITHOUT_LEADER: [&str; 4] = [
-    "starting a new election",
-    "lost leader",
-    "publish error",
-    "failed to publish local member",
-];
+const WITHOUT_LEADER: [&str; 4] =
+    ["starting a new election", "lost leader", "publish error", "failed to publish local member"];
 
 pub(super) fn calls(
     calls: &mut String,
@@ -50,19 +46,14 @@ pub(super) fn calls(
     let owner = image.map(|image| image.container.unit.as_deref().unwrap_or(NO_UNIT));
     let evidence = request.evidence.as_ref();
     let is_static_pod = evidence.is_some_and(|query| query.is_static_pod);
-    if let Some(Ok(unit)) = request
-        .log_of
-        .as_ref()
-        .map(|unit| check_name("unit", owner.unwrap_or(unit)))
+    if let Some(Ok(unit)) =
+        request.log_of.as_ref().map(|unit| check_name("unit", owner.unwrap_or(unit)))
     {
         let unit = if is_static_pod { NO_UNIT } else { unit };
         calls.push_str(&format!("logs {}\n", word(&unit_name(unit))?));
     }
     if let Some(query) = &request.evidence {
-        calls.push_str(&compile_evidence(
-            query,
-            owner.unwrap_or(&query.service.unit),
-        )?);
+        calls.push_str(&compile_evidence(query, owner.unwrap_or(&query.service.unit))?);
     }
     Ok(())
 }
@@ -72,31 +63,15 @@ fn compile_evidence(query: &EvidenceQuery, unit: &str) -> Result<String, NulByte
         check_name("unit", unit),
         normalize_path(&query.data_dir),
         // A plain process may have no user of its own.
-        if query.user.is_empty() {
-            Ok("root")
-        } else {
-            check_name("user", &query.user)
-        },
+        if query.user.is_empty() { Ok("root") } else { check_name("user", &query.user) },
     ) else {
         return Ok(String::new());
     };
     let run_dir = query.service.run_dir.as_ref();
     let log_file = run_dir.map_or_else(String::new, |dir| format!("{dir}/{name}.log"));
     let patterns = log_patterns().collect::<Vec<_>>().join("\n");
-    let (journal, is_pod) = if query.is_static_pod {
-        (NO_UNIT, "1")
-    } else {
-        (name, "")
-    };
-    let arguments = [
-        name,
-        &unit_name(journal),
-        &log_file,
-        &data_dir,
-        user,
-        &patterns,
-        is_pod,
-    ];
+    let (journal, is_pod) = if query.is_static_pod { (NO_UNIT, "1") } else { (name, "") };
+    let arguments = [name, &unit_name(journal), &log_file, &data_dir, user, &patterns, is_pod];
     let mut calls = format!("evidence {}\n", words(arguments)?);
     calls.push_str(&format!("peer_callers {}\n", query.peer_port));
     call(&mut calls, "file_ages", &normalize_paths(&query.files))?;
@@ -127,11 +102,7 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
         "file-ages" => {
             let [now] = frame.arguments();
             let now_s = now.clock_ms().unwrap_or(0) / 1000;
-            log.file_ages = frame
-                .text()
-                .lines()
-                .filter_map(|line| file_age(line, now_s))
-                .collect();
+            log.file_ages = frame.text().lines().filter_map(|line| file_age(line, now_s)).collect();
         }
         "peer-callers" => {
             log.peer_callers = frame.text().lines().filter_map(remote_address).collect()
@@ -177,16 +148,12 @@ fn leaderless_process(frame: &Frame) -> Option<u32> {
 
 fn said_lines(frame: &Frame) -> Vec<LogLine> {
     let [now, speaker, zone] = frame.arguments();
-    let speaker = speaker
-        .word()
-        .and_then(|name| serde_json::from_value(name.into()).ok());
+    let speaker = speaker.word().and_then(|name| serde_json::from_value(name.into()).ok());
     let now_ms = now.clock_ms().unwrap_or(0);
     let offset = zone.word().unwrap_or("Z");
     let text = frame.text();
     let lines = text.lines();
-    lines
-        .filter_map(|line| log_line(speaker?, line, now_ms, offset))
-        .collect()
+    lines.filter_map(|line| log_line(speaker?, line, now_ms, offset)).collect()
 }
 
 fn file_age(line: &str, now_s: i64) -> Option<(i64, String)> {
@@ -215,9 +182,7 @@ fn process_state(frame: &Frame) -> Option<ProcessState> {
 /// no evidence, and JSON that was cut off may show more than its message. `offset` is the host's time zone.
 fn log_line(speaker: Speaker, line: &str, now_ms: i64, offset: &str) -> Option<LogLine> {
     let local_ms = local_time_ms(line, offset);
-    let starts_with_time = line
-        .split_once('\t')
-        .is_some_and(|(time, _)| !time.contains(' '));
+    let starts_with_time = line.split_once('\t').is_some_and(|(time, _)| !time.contains(' '));
     let text = if line.starts_with('{') || local_ms.is_some() || starts_with_time {
         line
     } else {
@@ -254,9 +219,7 @@ fn local_time_ms(line: &str, offset: &str) -> Option<i64> {
 /// With `log-format=console`, tabs separate the time, level, caller and message from the other fields.
 fn console_as_json(text: &str) -> Option<String> {
     let mut parts = text.splitn(5, '\t');
-    let time = parts
-        .next()
-        .filter(|time| time.parse::<Timestamp>().is_ok())?;
+    let time = parts.next().filter(|time| time.parse::<Timestamp>().is_ok())?;
     let (level, _caller, message) = (parts.next()?, parts.next()?, parts.next()?);
     let mut entry: Map<_, _> =
         serde_json::from_str(parts.next().unwrap_or("{}")).unwrap_or_default();
@@ -288,10 +251,9 @@ fn parse_starts(text: &str, now_ms: i64) -> Vec<UnitStart> {
             starts.push(UnitStart { lasted_ms, end });
         }
     }
-    starts.extend(began_ms.map(|began_ms| UnitStart {
-        lasted_ms: now_ms - began_ms,
-        end: StartEnd::Running,
-    }));
+    starts.extend(
+        began_ms.map(|began_ms| UnitStart { lasted_ms: now_ms - began_ms, end: StartEnd::Running }),
+    );
     starts
 }
 
@@ -339,10 +301,8 @@ mod tests {
 
     fn crash_loop(entries: &[(i64, &str)], now_ms: i64) -> Option<String> {
         let lines: Vec<_> = entries.iter().map(|(at, text)| entry(*at, text)).collect();
-        let log = LogFacts {
-            starts: parse_starts(&lines.join("\n"), now_ms),
-            ..LogFacts::default()
-        };
+        let log =
+            LogFacts { starts: parse_starts(&lines.join("\n"), now_ms), ..LogFacts::default() };
         log.crash_loop().map(str::to_owned)
     }
 
@@ -358,10 +318,7 @@ mod tests {
         let shown = units.map(|(name, load, state, kind)| {
             format!("Type={kind}\nId={name}.service\nLoadState={load}\nActiveState={state}\n")
         });
-        let expected = OtherUnit {
-            name: "snap.etcd.etcd".to_owned(),
-            state: "failed".to_owned(),
-        };
+        let expected = OtherUnit { name: "snap.etcd.etcd".to_owned(), state: "failed".to_owned() };
         assert_eq!(other_units(&shown.join("\n"), "etcd.service"), [expected]);
     }
 
@@ -371,10 +328,7 @@ mod tests {
             (0, "Starting etcd.service - etcd..."),
             (200, EXITED),
             (201, "Failed to start etcd.service - etcd."),
-            (
-                5200,
-                "etcd.service: Scheduled restart job, restart counter is at 1.",
-            ),
+            (5200, "etcd.service: Scheduled restart job, restart counter is at 1."),
             (5201, "Stopped etcd.service - etcd."),
             (5202, "Starting etcd.service - etcd..."),
             (5400, EXITED),
@@ -414,13 +368,8 @@ mod tests {
         ];
         assert_eq!(crash_loop(&restarted, 600), None);
         let hour = 3_600_000;
-        let rare = [
-            (0, start),
-            (hour, EXITED),
-            (hour, start),
-            (2 * hour, EXITED),
-            (2 * hour, start),
-        ];
+        let rare =
+            [(0, start), (hour, EXITED), (hour, start), (2 * hour, EXITED), (2 * hour, start)];
         assert_eq!(crash_loop(&rare, 2 * hour + 100), None);
     }
 
@@ -429,22 +378,10 @@ mod tests {
         let console =
             "2023-11-14T22:13:20.000Z\twarn\thttp.go:5\trejected\t{\"error\": \"tls: bad\"}";
         for (line, message) in [
-            (
-                r#"{"ts":"2023-11-14T22:13:20.000Z","msg":"rejected"}"#,
-                "rejected",
-            ),
-            (
-                "2023-11-14T23:13:20+0100 host etcd[7]: rejected",
-                "rejected",
-            ),
-            (
-                "2023-11-14 23:13:20.000000 E | rafthttp: rejected",
-                "rafthttp: rejected",
-            ),
-            (
-                "2023-11-14T22:13:20Z - etcd: 2023-11-14 17:13:20.0 E | rejected",
-                "rejected",
-            ),
+            (r#"{"ts":"2023-11-14T22:13:20.000Z","msg":"rejected"}"#, "rejected"),
+            ("2023-11-14T23:13:20+0100 host etcd[7]: rejected", "rejected"),
+            ("2023-11-14 23:13:20.000000 E | rafthttp: rejected", "rafthttp: rejected"),
+            ("2023-11-14T22:13:20Z - etcd: 2023-11-14 17:13:20.0 E | rejected", "rejected"),
             (console, "rejected: tls: bad"),
             (
                 format!("2023-11-14T22:13:20Z host etcd[7]: {console}").as_str(),
@@ -452,11 +389,7 @@ mod tests {
             ),
         ] {
             let read = log_line(Speaker::Etcd, line, 1_700_000_003_000, "+0100").unwrap();
-            assert_eq!(
-                (read.age_s, read.message().as_str()),
-                (3, message),
-                "{line}"
-            );
+            assert_eq!((read.age_s, read.message().as_str()), (3, message), "{line}");
         }
     }
 

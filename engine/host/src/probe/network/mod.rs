@@ -104,17 +104,13 @@ impl ProbeAnswers<'_> {
 
     fn read_route(&mut self, frame: &Frame) {
         if let Some(end) = frame.subject(&self.request.routes) {
-            self.facts
-                .routes
-                .insert(end.to_string(), parse_route(&frame.text()));
+            self.facts.routes.insert(end.to_string(), parse_route(&frame.text()));
         }
     }
 
     pub(super) fn add_untried_endpoints(&mut self, why: &str) {
         for end in self.request.all_endpoints() {
-            let not_tried = || Connect::NotTried {
-                why: why.to_owned(),
-            };
+            let not_tried = || Connect::NotTried { why: why.to_owned() };
             let entry = self.facts.endpoints.entry(end.to_string());
             entry.or_insert_with(not_tried);
         }
@@ -124,10 +120,7 @@ impl ProbeAnswers<'_> {
 fn parse_route(text: &str) -> RouteFacts {
     let words: Vec<_> = text.split_whitespace().collect();
     let after = |label: &'static str| {
-        words
-            .windows(2)
-            .filter(move |pair| pair[0] == label)
-            .map(|pair| pair[1])
+        words.windows(2).filter(move |pair| pair[0] == label).map(|pair| pair[1])
     };
     // Any other error comes from this host or from a router, so its time says nothing.
     let has_arrived = text
@@ -154,21 +147,16 @@ fn parse_connect(status: Option<usize>, message: &str) -> Connect {
         Some(5) => Connect::Unresolved,
         // It timed out during a retry.
         Some(124) if message.contains("icmp") => Connect::Rejected,
-        Some(124) => Connect::Silent {
-            limit_s: CONNECT_LIMIT_S,
-        },
+        Some(124) => Connect::Silent { limit_s: CONNECT_LIMIT_S },
         // A bash without network support treats the address as a file name.
-        Some(1) if first.contains("/dev/tcp/") => Connect::NotTried {
-            why: "its `bash` can't open connections".to_owned(),
-        },
-        Some(1) if !words.is_empty() => Connect::Failed {
-            why: crate::text::escape_line(words.as_bytes()),
-        },
+        Some(1) if first.contains("/dev/tcp/") => {
+            Connect::NotTried { why: "its `bash` can't open connections".to_owned() }
+        }
+        Some(1) if !words.is_empty() => {
+            Connect::Failed { why: crate::text::escape_line(words.as_bytes()) }
+        }
         _ => Connect::NotTried {
-            why: format!(
-                "the check failed: {}",
-                crate::text::escape_line(first.as_bytes())
-            ),
+            why: format!("the check failed: {}", crate::text::escape_line(first.as_bytes())),
         },
     }
 }

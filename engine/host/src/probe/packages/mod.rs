@@ -21,11 +21,7 @@ pub(super) fn calls(
     if let Some(ProbedMember { spec, .. }) = member
         && request.files.iter().any(|file| file.path == spec.config)
     {
-        call(
-            calls,
-            "unused_config",
-            &[spec.config.clone(), spec.data_dir.clone()],
-        )?;
+        call(calls, "unused_config", &[spec.config.clone(), spec.data_dir.clone()])?;
     }
     // Advice about etcd's binaries depends on it.
     if request.tools {
@@ -34,11 +30,7 @@ pub(super) fn calls(
     if request.fresh_packages {
         calls.push_str("fetch_fresh_lists\n");
     }
-    call(
-        calls,
-        "packages",
-        &valid_names("package", &request.packages),
-    )?;
+    call(calls, "packages", &valid_names("package", &request.packages))?;
     if request.upgrades {
         calls.push_str("upgrades\n");
     }
@@ -68,9 +60,7 @@ impl ProbeAnswers<'_> {
         };
         for line in text.lines() {
             if let [package, version, "installed"] = line.split(' ').collect::<Vec<_>>()[..] {
-                self.facts
-                    .packages
-                    .insert(package.to_owned(), Some(version.to_owned()));
+                self.facts.packages.insert(package.to_owned(), Some(version.to_owned()));
             }
         }
     }
@@ -83,9 +73,7 @@ impl ProbeAnswers<'_> {
                 upgrades.insert(package.to_owned(), new.to_owned());
             }
             if let [package, _, old] = words[..] {
-                self.facts
-                    .packages
-                    .insert(package.to_owned(), Some(old.to_owned()));
+                self.facts.packages.insert(package.to_owned(), Some(old.to_owned()));
             }
         }
     }
@@ -93,12 +81,7 @@ impl ProbeAnswers<'_> {
     /// Reads lines like those of `apt-cache madison`: ` etcd-server | 3.4.23-4+b4 | SOURCE`.
     fn read_offered_packages(&mut self, text: &str) {
         let offered = &mut self.facts.offered_packages;
-        for package in self
-            .request
-            .packages
-            .iter()
-            .chain(self.facts.packages.keys())
-        {
+        for package in self.request.packages.iter().chain(self.facts.packages.keys()) {
             offered.entry(package.clone()).or_default();
         }
         for line in text.lines() {

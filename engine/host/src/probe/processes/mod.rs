@@ -153,9 +153,8 @@ impl ProbeAnswers<'_> {
             process.data_dir = process.data_dir.as_deref().map(on_host);
             let paths = process.settings.iter();
             let paths = paths.filter(|(_, setting)| setting.value.starts_with('/'));
-            let paths: Vec<_> = paths
-                .map(|(flag, setting)| (flag.to_owned(), setting.clone()))
-                .collect();
+            let paths: Vec<_> =
+                paths.map(|(flag, setting)| (flag.to_owned(), setting.clone())).collect();
             for (flag, setting) in paths {
                 let settings = &mut process.settings;
                 settings.set(&flag, &on_host(&setting.value), &setting.source);
@@ -172,24 +171,12 @@ fn data_dir(settings: &Settings, directory: &str) -> Option<String> {
 
 /// Finds out who started a process from its control group, as `/system.slice/etcd.service`.
 fn parse_launcher(group: &str) -> Launcher {
-    const ENGINES: [&str; 6] = [
-        "docker",
-        "containerd",
-        "libpod",
-        "crio",
-        "lxc",
-        "machine.slice",
-    ];
+    const ENGINES: [&str; 6] = ["docker", "containerd", "libpod", "crio", "lxc", "machine.slice"];
     let unit = group
         .rsplit('/')
         .find_map(|part| part.strip_suffix(".service"))
         // Whatever a person starts in a shell may be in the unit of the login.
-        .filter(|unit| {
-            !matches!(
-                unit.split('@').next(),
-                Some("ssh" | "sshd" | "user" | "getty")
-            )
-        });
+        .filter(|unit| !matches!(unit.split('@').next(), Some("ssh" | "sshd" | "user" | "getty")));
     // Without `cgroupsPerQOS`, containerd names the group after the kubelet's namespace.
     if group.contains("kubepods") || group.starts_with("/k8s.io/") {
         Launcher::Pod
@@ -217,10 +204,7 @@ mod tests {
         for (group, launcher) in [
             ("/system.slice/etcd.service", unit("etcd")),
             ("/k8s.io/0123456789abcdef", Launcher::Pod),
-            (
-                "/system.slice/system-etcd.slice/etcd@1.service",
-                unit("etcd@1"),
-            ),
+            ("/system.slice/system-etcd.slice/etcd@1.service", unit("etcd@1")),
             (
                 "/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod1.slice/cri-containerd-a.scope",
                 Launcher::Pod,
@@ -234,10 +218,7 @@ mod tests {
                 "/system.slice/etcd.service/libpod-payload-fedcba9876543210fedcba9876543210fedcba9876543210fedcba9876543210",
                 Launcher::Container(Some("fedcba987654".to_owned())),
             ),
-            (
-                "/machine.slice/libpod-0123.scope/container",
-                Launcher::Container(None),
-            ),
+            ("/machine.slice/libpod-0123.scope/container", Launcher::Container(None)),
             ("/user.slice/user-0.slice/session-3.scope", Launcher::Other),
             ("/system.slice/ssh.service", Launcher::Other),
             ("/", Launcher::Other),

@@ -12,11 +12,7 @@ fn mounts(text: &str) -> impl DoubleEndedIterator<Item = Mount<'_>> {
     text.lines().filter_map(|line| {
         let mut fields = line.split(' ').skip(2);
         let (device, root, point) = (fields.next()?, fields.next()?, fields.next()?);
-        Some(Mount {
-            device,
-            root,
-            point,
-        })
+        Some(Mount { device, root, point })
     })
 }
 
@@ -64,10 +60,7 @@ mod tests {
         assert_eq!(found("/etcd-data"), on_host("/srv/volumes/etcd"));
         assert_eq!(found("/etcd-data/wal"), on_host("/srv/volumes/etcd/wal"));
         assert_eq!(found("/pki/ca.crt"), on_host("/etc/pki/ca.crt"));
-        assert_eq!(
-            found("/etcd-data2"),
-            on_host("/var/lib/docker/overlay2/a/merged/etcd-data2")
-        );
+        assert_eq!(found("/etcd-data2"), on_host("/var/lib/docker/overlay2/a/merged/etcd-data2"));
         assert_eq!(found("/secret/key"), None);
     }
 }

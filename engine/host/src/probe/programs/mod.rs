@@ -19,10 +19,7 @@ pub(super) fn calls(
 ) -> Result<(), NulByte> {
     for (at, program) in request.programs.iter().enumerate() {
         let text = script_with(&program.env, "", &program.script)?;
-        let call = format!(
-            "own_program {at} {TIME_LIMIT_S} {} {text}",
-            OUTPUT_LIMIT + 1
-        );
+        let call = format!("own_program {at} {TIME_LIMIT_S} {} {text}", OUTPUT_LIMIT + 1);
         match login {
             // The program's text is on a command line, so the password has to be inherited.
             Some(login) if endpoint(&program.env).is_some() => {

@@ -69,9 +69,8 @@ impl UnitFrames {
     fn with_real_paths(&self, shown: &str) -> String {
         let lines = shown.lines().map(|line| match line.split_once('=') {
             Some((key @ ("FragmentPath" | "DropInPaths"), paths)) => {
-                let real = paths
-                    .split(' ')
-                    .map(|path| self.links.get(path).map_or(path, String::as_str));
+                let real =
+                    paths.split(' ').map(|path| self.links.get(path).map_or(path, String::as_str));
                 format!("{key}={}", real.collect::<Vec<_>>().join(" "))
             }
             _ => line.to_owned(),
@@ -85,10 +84,7 @@ pub(super) fn calls(
     queries: &[ServiceQuery],
     named: &NamedFiles,
 ) -> Result<(), NulByte> {
-    let units: Vec<String> = systemd_units(queries)
-        .iter()
-        .map(|unit| unit_name(unit))
-        .collect();
+    let units: Vec<String> = systemd_units(queries).iter().map(|unit| unit_name(unit)).collect();
     if !queries.is_empty() {
         calls.push_str("versions\n");
     }
@@ -98,10 +94,7 @@ pub(super) fn calls(
             calls.push_str(&format!("settings_file {}\n", word(path)?));
         }
     }
-    let names: Vec<String> = systemd_units(queries)
-        .into_iter()
-        .map(str::to_owned)
-        .collect();
+    let names: Vec<String> = systemd_units(queries).into_iter().map(str::to_owned).collect();
     call(calls, "static_pods", &names)?;
     for (at, query) in queries.iter().enumerate() {
         let (ServiceManager::Process, Some(run_dir)) = (query.manager, &query.run_dir) else {
@@ -109,10 +102,7 @@ pub(super) fn calls(
         };
         if let (Ok(run_dir), Ok(unit)) = (normalize_path(run_dir), check_name("unit", &query.unit))
         {
-            calls.push_str(&format!(
-                "plain_process {at} {}\n",
-                words([run_dir.as_str(), unit])?
-            ));
+            calls.push_str(&format!("plain_process {at} {}\n", words([run_dir.as_str(), unit])?));
         }
     }
     Ok(())
@@ -120,12 +110,8 @@ pub(super) fn calls(
 
 /// The systemd units among the queries, in the order in which the program reads them.
 pub(super) fn systemd_units(queries: &[ServiceQuery]) -> Vec<&str> {
-    let of_systemd = queries
-        .iter()
-        .filter(|q| q.manager == ServiceManager::Systemd);
-    of_systemd
-        .filter_map(|q| check_name("unit", &q.unit).ok())
-        .collect()
+    let of_systemd = queries.iter().filter(|q| q.manager == ServiceManager::Systemd);
+    of_systemd.filter_map(|q| check_name("unit", &q.unit).ok()).collect()
 }
 
 pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
@@ -153,9 +139,8 @@ impl ProbeAnswers<'_> {
                     .find_map(|l| l.strip_prefix(key)?.strip_prefix('='))
                     .unwrap_or_default()
             };
-            let sources = [value("FragmentPath")]
-                .into_iter()
-                .chain(value("DropInPaths").split_whitespace());
+            let sources =
+                [value("FragmentPath")].into_iter().chain(value("DropInPaths").split_whitespace());
             let facts = ServiceFacts {
                 exists: value("LoadState") != "not-found",
                 enabled: false,
@@ -164,10 +149,7 @@ impl ProbeAnswers<'_> {
                 restarts: value("NRestarts").parse().unwrap_or(0),
                 has_dynamic_user: value("DynamicUser") == "yes",
                 lacks_reload: value("CanReload") == "no",
-                sources: sources
-                    .filter(|s| !s.is_empty())
-                    .map(str::to_owned)
-                    .collect(),
+                sources: sources.filter(|s| !s.is_empty()).map(str::to_owned).collect(),
                 ..ServiceFacts::default()
             };
             self.units.shown.insert(unit.to_owned(), block.to_owned());
@@ -179,10 +161,8 @@ impl ProbeAnswers<'_> {
     fn read_enabled(&mut self, text: &str) {
         let units = systemd_units(&self.request.services);
         for (unit, state) in units.into_iter().zip(text.lines()) {
-            let enabled = matches!(
-                state,
-                "enabled" | "enabled-runtime" | "static" | "alias" | "generated"
-            );
+            let enabled =
+                matches!(state, "enabled" | "enabled-runtime" | "static" | "alias" | "generated");
             if let Some(facts) = self.facts.services.get_mut(unit) {
                 facts.enabled = enabled;
             }
@@ -239,9 +219,7 @@ impl ProbeAnswers<'_> {
             if let Some(path) = self.units.unreadable.iter().find(is_its) {
                 let user = &self.facts.user;
                 let why = format!("`{user}` can't read it; {BECOME_HELP}");
-                self.facts
-                    .unreadable_settings
-                    .insert(unit.clone(), path.clone());
+                self.facts.unreadable_settings.insert(unit.clone(), path.clone());
                 service.problem = Some(format!("{path}: {why}"));
                 continue;
             }

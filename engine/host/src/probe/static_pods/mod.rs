@@ -50,9 +50,7 @@ impl FoundManifest {
             path: path.to_owned(),
             modified_s,
             sha256: sha256(content.as_bytes()),
-            data_dir: next_start(&file)
-                .ok()
-                .map(|next| next.settings.data_dir("/")),
+            data_dir: next_start(&file).ok().map(|next| next.settings.data_dir("/")),
         });
         let pod = StaticPodFacts {
             manifest: file.path.clone(),
@@ -60,12 +58,7 @@ impl FoundManifest {
             copies: Vec::new(),
             moved_by_hand: moved.into_iter().collect(),
         };
-        Some(Self {
-            name: name.to_owned(),
-            pod,
-            access: access.to_owned(),
-            file,
-        })
+        Some(Self { name: name.to_owned(), pod, access: access.to_owned(), file })
     }
 }
 
@@ -131,10 +124,8 @@ impl ProbeAnswers<'_> {
         let is_young = age_ms.is_none_or(|ms| *ms < STEADY_MS);
         let is_between_starts = is_starting && unit.pid == 0;
         let keeps_failing = is_between_starts || (unit.restarts > 0 && (is_starting || is_young));
-        let is_from_package = unit
-            .next_start
-            .as_ref()
-            .is_some_and(|next| !has_member_settings(&next.settings));
+        let is_from_package =
+            unit.next_start.as_ref().is_some_and(|next| !has_member_settings(&next.settings));
         let mut processes = self.facts.etcd_processes.iter();
         let pod_runs = processes.any(|process| found.has_started(process));
         !(keeps_failing && (pod_runs || is_from_package))
@@ -145,11 +136,7 @@ impl ProbeAnswers<'_> {
         let parse =
             || FoundManifest::parse(name.word()?, &frame.text(), Some(modified_s.number()?));
         let Some(found) = parse() else { return };
-        let Some(first) = self
-            .manifests
-            .iter_mut()
-            .find(|known| known.name == found.name)
-        else {
+        let Some(first) = self.manifests.iter_mut().find(|known| known.name == found.name) else {
             return self.manifests.push(found);
         };
         let known = &mut first.pod.moved_by_hand;
@@ -250,9 +237,7 @@ impl ProbeAnswers<'_> {
 fn node_name(text: &str) -> Option<String> {
     let name = text.trim().to_ascii_lowercase();
     let is_valid = name.starts_with(|c: char| c.is_ascii_alphanumeric())
-        && name
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
     is_valid.then_some(name)
 }
 
@@ -268,10 +253,7 @@ fn data_outside_volumes(manifest: &SettingsFile) -> Option<DataOutsideVolumes> {
         on_host: on_host.trim_end_matches('/').to_owned(),
         mounted_at,
     });
-    Some(DataOutsideVolumes {
-        data_dir,
-        volumes: volumes.collect(),
-    })
+    Some(DataOutsideVolumes { data_dir, volumes: volumes.collect() })
 }
 
 /// How a static pod starts etcd.
@@ -323,10 +305,8 @@ spec:
             ("static-pod 0", MANIFEST),
             ("etcd 7 0 0", "/\n/kubepods/a\n=\netcd\n--data-dir=/data\n"),
         ] {
-            let frame = Frame {
-                head: head.split(' ').map(str::to_owned).collect(),
-                payload: text.into(),
-            };
+            let frame =
+                Frame { head: head.split(' ').map(str::to_owned).collect(), payload: text.into() };
             answers.read(&frame, &KnownTools::new());
         }
         answers.finish(0, 0).0.services["etcd"].clone()
@@ -350,10 +330,7 @@ spec:
         let outside = service("ActiveState=inactive").data_outside_volumes;
         let expected = DataOutsideVolumes {
             data_dir: "/data".to_owned(),
-            volumes: vec![Volume {
-                on_host: "/data".to_owned(),
-                mounted_at: "/dat".to_owned(),
-            }],
+            volumes: vec![Volume { on_host: "/data".to_owned(), mounted_at: "/dat".to_owned() }],
         };
         assert_eq!(outside, Some(expected));
     }

@@ -3,11 +3,7 @@
 /// Host clock minus control clock in milliseconds. Returns the smallest difference that's certain,
 /// given that the host read its clock between `started_ms` and `ended_ms`.
 pub(super) fn offset(host_ms: i64, started_ms: i64, ended_ms: i64) -> i64 {
-    if host_ms < started_ms {
-        host_ms - started_ms
-    } else {
-        (host_ms - ended_ms).max(0)
-    }
+    if host_ms < started_ms { host_ms - started_ms } else { (host_ms - ended_ms).max(0) }
 }
 
 #[cfg(test)]

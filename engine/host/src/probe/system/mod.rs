@@ -51,10 +51,7 @@ pub(super) fn account_calls(calls: &mut String, request: &ProbeRequest) -> Resul
 }
 
 pub(super) fn kernel_calls(calls: &mut String, request: &ProbeRequest) -> Result<(), NulByte> {
-    let files = request
-        .sysctls
-        .iter()
-        .map(|name| sysctl_path(name).unwrap_or_default());
+    let files = request.sysctls.iter().map(|name| sysctl_path(name).unwrap_or_default());
     call_indexed(calls, "kernel_setting", &files.collect::<Vec<_>>())
 }
 
@@ -103,9 +100,7 @@ impl ProbeAnswers<'_> {
 
     fn read_users(&mut self, payload: &[u8]) {
         for user in payload.split(|b| *b == 0).filter(|u| !u.is_empty()) {
-            self.facts
-                .users
-                .insert(String::from_utf8_lossy(user).into_owned(), true);
+            self.facts.users.insert(String::from_utf8_lossy(user).into_owned(), true);
         }
     }
 
@@ -128,13 +123,8 @@ impl ProbeAnswers<'_> {
 /// Parses `/etc/os-release`.
 fn parse_os(text: &str) -> String {
     let value = |key: &str| {
-        let found = text
-            .lines()
-            .find_map(|l| l.strip_prefix(key))
-            .unwrap_or_default();
+        let found = text.lines().find_map(|l| l.strip_prefix(key)).unwrap_or_default();
         found.trim_matches(['"', '\'']).to_owned()
     };
-    format!("{} {}", value("ID="), value("VERSION_ID="))
-        .trim()
-        .to_owned()
+    format!("{} {}", value("ID="), value("VERSION_ID=")).trim().to_owned()
 }

@@ -41,11 +41,9 @@ pub(super) fn calls(
         return Ok(());
     }
     *calls += &match image {
-        Some(image) => format!(
-            "{}missing_programs {}\n",
-            image.compile_tools(known_tools)?,
-            words(HELPERS)?
-        ),
+        Some(image) => {
+            format!("{}missing_programs {}\n", image.compile_tools(known_tools)?, words(HELPERS)?)
+        }
         None => compile_tools(request, known_tools, named)?,
     };
     Ok(())
@@ -56,10 +54,7 @@ fn compile_tools(
     known_tools: &KnownTools,
     named: &NamedFiles,
 ) -> Result<String, NulByte> {
-    let requested = request
-        .bin_dirs
-        .iter()
-        .filter_map(|d| normalize_path(d).ok());
+    let requested = request.bin_dirs.iter().filter_map(|d| normalize_path(d).ok());
     let dirs: Vec<String> = requested.chain(PATH_DIRS.map(str::to_owned)).collect();
     let dirs = words(dirs)?;
     // Earlier releases remembered scripts, too, although the binary behind one may have changed.
@@ -68,14 +63,9 @@ fn compile_tools(
         let known = known.filter(|(_, tool)| !named.wrappers.contains_key(&tool.path));
         word(known.map_or("", |(fingerprint, _)| fingerprint))
     };
-    let (etcd, etcdutl, etcdctl) = (
-        fingerprint("etcd")?,
-        fingerprint("etcdutl")?,
-        fingerprint("etcdctl")?,
-    );
-    let can_restore = known_tools
-        .get("etcdutl")
-        .is_some_and(|(_, t)| t.can_restore);
+    let (etcd, etcdutl, etcdctl) =
+        (fingerprint("etcd")?, fingerprint("etcdutl")?, fingerprint("etcdctl")?);
+    let can_restore = known_tools.get("etcdutl").is_some_and(|(_, t)| t.can_restore);
     let can_restore = if can_restore { "yes" } else { "''" };
     let helpers = words(HELPERS)?;
     let wrappers = named.wrappers.iter();
@@ -114,11 +104,7 @@ impl ProbeAnswers<'_> {
         if !abilities.starts_with('f') {
             if let Some((_, known)) = known_tools.get(name).filter(|(f, _)| *f == fingerprint) {
                 // The path always comes from the host.
-                let tool = Tool {
-                    name: name.to_owned(),
-                    path: path.to_owned(),
-                    ..known.clone()
-                };
+                let tool = Tool { name: name.to_owned(), path: path.to_owned(), ..known.clone() };
                 self.tools.insert(name.to_owned(), (fingerprint, tool));
             }
             return;
@@ -174,10 +160,7 @@ impl ProbeAnswers<'_> {
 /// Finds the first word that looks like `3.5.16`.
 fn parse_version(text: &str) -> String {
     let is_version = |w: &&str| w.contains('.') && w.starts_with(|c: char| c.is_ascii_digit());
-    text.split_whitespace()
-        .find(is_version)
-        .unwrap_or_default()
-        .to_owned()
+    text.split_whitespace().find(is_version).unwrap_or_default().to_owned()
 }
 
 #[cfg(test)]
@@ -190,10 +173,7 @@ mod tests {
             parse_version("etcd Version: 3.4.23\nGit SHA: Not provided\nGo Version: go1.19.5\n"),
             "3.4.23"
         );
-        assert_eq!(
-            parse_version("etcdctl version: 3.5.16\nAPI version: 3.5\n"),
-            "3.5.16"
-        );
+        assert_eq!(parse_version("etcdctl version: 3.5.16\nAPI version: 3.5\n"), "3.5.16");
         assert_eq!(parse_version(""), "");
     }
 }

@@ -15,13 +15,7 @@ pub fn named(name: &str) -> Option<Filter> {
     Some(match name {
         "length" | "count" => |v, _| v.length().map(Value::from),
         "list" => |v, _| v.items().map(Value::from_iter),
-        "first" => |v, c| {
-            items(v, c)?
-                .into_iter()
-                .next()
-                .unwrap_or_else(Value::no_item)
-                .forced()
-        },
+        "first" => |v, c| items(v, c)?.into_iter().next().unwrap_or_else(Value::no_item).forced(),
         "last" => |v, c| items(v, c)?.pop().unwrap_or_else(Value::no_item).forced(),
         "reverse" => |v, _| match v {
             Value::Text(text) => Ok(String::from_iter(text.chars().rev()).into()),
@@ -43,10 +37,7 @@ pub fn named(name: &str) -> Option<Filter> {
         "intersect" => |v, c| set_operation(v, c, Some(true)),
         "difference" => |v, c| set_operation(v, c, Some(false)),
         "flatten" => |v, c| {
-            let levels = c
-                .arguments
-                .unless_none("levels")
-                .map_or(Ok(usize::MAX), |n| n.count())?;
+            let levels = c.arguments.unless_none("levels").map_or(Ok(usize::MAX), |n| n.count())?;
             flatten(v, 0, levels, c.arguments.or("skip_nulls", true).is_true()?)
                 .map(Value::from_iter)
         },
@@ -72,11 +63,9 @@ fn part(item: &Value, path: Option<&Value>, default: Option<&Value>) -> Outcome 
         Some(key) => vec![key.clone()],
     };
     check_depth(keys.len())?;
-    keys.iter().try_fold(item.clone(), |item, key| {
-        match (operators::item(&item, key)?, default) {
-            (Value::Undefined(_), Some(default)) => Ok(default.clone()),
-            (found, _) => Ok(found),
-        }
+    keys.iter().try_fold(item.clone(), |item, key| match (operators::item(&item, key)?, default) {
+        (Value::Undefined(_), Some(default)) => Ok(default.clone()),
+        (found, _) => Ok(found),
     })
 }
 
@@ -89,18 +78,13 @@ pub fn sort_key(value: Value, is_case_sensitive: bool) -> Value {
 
 /// Each item after its key, by the arguments `case_sensitive` and `attribute`.
 fn keyed(value: &Value, call: &mut Call<'_>) -> Outcome<Vec<(Value, Value)>> {
-    let (is_exact, path) = (
-        call.arguments.flag("case_sensitive")?,
-        call.arguments.optional("attribute"),
-    );
+    let (is_exact, path) =
+        (call.arguments.flag("case_sensitive")?, call.arguments.optional("attribute"));
     call.budget.spend(value.length()?)?;
     let with_key = |item| {
         Ok((
             sort_key(
-                part(&item, path.as_ref(), None)?
-                    .defined()
-                    .map_err(mandatory)?
-                    .clone(),
+                part(&item, path.as_ref(), None)?.defined().map_err(mandatory)?.clone(),
                 is_exact,
             ),
             item,
@@ -110,47 +94,32 @@ fn keyed(value: &Value, call: &mut Call<'_>) -> Outcome<Vec<(Value, Value)>> {
 }
 
 fn join(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (separator, path) = (
-        call.arguments.or("d", ""),
-        call.arguments.optional("attribute"),
-    );
+    let (separator, path) = (call.arguments.or("d", ""), call.arguments.optional("attribute"));
     let texts = items(value, call)?
         .into_iter()
         .map(|item| part(&item.forced()?, path.as_ref(), None)?.printed());
-    text_methods::join(
-        &texts.collect::<Outcome<Vec<_>>>()?,
-        &separator.printed()?,
-        call.budget,
-    )
+    text_methods::join(&texts.collect::<Outcome<Vec<_>>>()?, &separator.printed()?, call.budget)
 }
 
 fn sum(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (path, start) = (
-        call.arguments.optional("attribute"),
-        call.arguments.or("start", 0_usize),
-    );
+    let (path, start) = (call.arguments.optional("attribute"), call.arguments.or("start", 0_usize));
     if start.text().is_ok() {
         return invalid("`sum` can't add texts: use `join`");
     }
-    value
-        .lazy_items()?
-        .into_iter()
-        .try_fold(start, |sum, item| {
-            call.budget.measure(&sum)?;
-            operators::binary(
-                Operator::Add,
-                &sum,
-                &part(&item.forced()?, path.as_ref(), None)?,
-                call.budget,
-            )
-        })
+    value.lazy_items()?.into_iter().try_fold(start, |sum, item| {
+        call.budget.measure(&sum)?;
+        operators::binary(
+            Operator::Add,
+            &sum,
+            &part(&item.forced()?, path.as_ref(), None)?,
+            call.budget,
+        )
+    })
 }
 
 fn sort(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (is_reversed, is_exact) = (
-        call.arguments.or("reverse", false).int()? != 0,
-        call.arguments.flag("case_sensitive")?,
-    );
+    let (is_reversed, is_exact) =
+        (call.arguments.or("reverse", false).int()? != 0, call.arguments.flag("case_sensitive")?);
     let paths = match call.arguments.or("attribute", Value::None) {
         Value::Text(paths) => paths.split(',').map(Value::from).collect(),
         path => vec![path],
@@ -161,38 +130,23 @@ fn sort(value: &Value, call: &mut Call<'_>) -> Outcome {
     let with_key = |item| {
         let key = paths.iter().map(|path| {
             Ok(sort_key(
-                part(&item, Some(path), None)?
-                    .defined()
-                    .map_err(mandatory)?
-                    .clone(),
+                part(&item, Some(path), None)?.defined().map_err(mandatory)?.clone(),
                 is_exact,
             ))
         });
         Ok((key.collect::<Outcome>()?, item))
     };
-    let keyed = value
-        .items()?
-        .into_iter()
-        .map(with_key)
-        .collect::<Outcome<_>>()?;
-    Ok(sorted(keyed, is_reversed)?
-        .into_iter()
-        .map(|pair| pair.1)
-        .collect())
+    let keyed = value.items()?.into_iter().map(with_key).collect::<Outcome<_>>()?;
+    Ok(sorted(keyed, is_reversed)?.into_iter().map(|pair| pair.1).collect())
 }
 
 fn group_by(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (path, default) = (
-        call.arguments.required("attribute")?,
-        call.arguments.unless_none("default"),
-    );
+    let (path, default) =
+        (call.arguments.required("attribute")?, call.arguments.unless_none("default"));
     let is_exact = call.arguments.flag("case_sensitive")?;
     let name = |item: &Value| part(item, Some(&path), default.as_ref());
     call.budget.spend(value.length()?.saturating_mul(8))?;
-    let keyed = value
-        .items()?
-        .into_iter()
-        .map(|item| Ok((sort_key(name(&item)?, is_exact), item)));
+    let keyed = value.items()?.into_iter().map(|item| Ok((sort_key(name(&item)?, is_exact), item)));
     let mut groups: Vec<(Value, Vec<Value>)> = Vec::new();
     for (key, item) in sorted(keyed.collect::<Outcome<_>>()?, false)? {
         match groups.last_mut() {
@@ -201,9 +155,7 @@ fn group_by(value: &Value, call: &mut Call<'_>) -> Outcome {
         }
     }
     let groups = groups.into_iter();
-    groups
-        .map(|(_, items)| Ok(Value::group(name(&items[0])?, Value::from_iter(items))))
-        .collect()
+    groups.map(|(_, items)| Ok(Value::group(name(&items[0])?, Value::from_iter(items)))).collect()
 }
 
 fn extreme(value: &Value, call: &mut Call<'_>, wanted: Ordering) -> Outcome {
@@ -222,43 +174,28 @@ fn extreme(value: &Value, call: &mut Call<'_>, wanted: Ordering) -> Outcome {
 
 fn map(value: &Value, call: &mut Call<'_>) -> Outcome {
     let mut arguments = std::mem::take(&mut call.arguments);
-    let items = if value.is_true()? {
-        items(value, call)?
-    } else {
-        Vec::new()
-    };
+    let items = if value.is_true()? { items(value, call)? } else { Vec::new() };
     let items = items.into_iter().map(Value::forced);
     if arguments.positional.is_empty() {
-        let (path, default) = (
-            arguments.required("attribute")?,
-            arguments.unless_none("default"),
-        );
+        let (path, default) = (arguments.required("attribute")?, arguments.unless_none("default"));
         arguments.finish("map")?;
         return items
             .map(|item| match &default {
-                Some(default) => part(
-                    item?.defined().map_err(mandatory)?,
-                    Some(&path),
-                    Some(default),
-                ),
+                Some(default) => {
+                    part(item?.defined().map_err(mandatory)?, Some(&path), Some(default))
+                }
                 None => part(&item?, Some(&path), None),
             })
             .collect();
     }
     let name = arguments.required("")?;
-    items
-        .map(|item| super::apply(name.text()?, &item?, arguments.clone(), call.outside))
-        .collect()
+    items.map(|item| super::apply(name.text()?, &item?, arguments.clone(), call.outside)).collect()
 }
 
 fn select(value: &Value, path: Option<Value>, wanted: bool, call: &mut Call<'_>) -> Outcome {
     let mut arguments = std::mem::take(&mut call.arguments);
     let (test, mut kept) = (arguments.or("", "truthy"), Vec::new());
-    for item in if value.is_true()? {
-        items(value, call)?
-    } else {
-        Vec::new()
-    } {
+    for item in if value.is_true()? { items(value, call)? } else { Vec::new() } {
         let item = item.forced()?;
         let tested = part(&item, path.as_ref(), None)?;
         if predicates::apply(test.text()?, &tested, arguments.clone(), call.budget)?.is_true()?
@@ -300,10 +237,7 @@ impl Seen {
 }
 
 fn unique(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let has_options = call
-        .arguments
-        .all()
-        .any(|option| !matches!(option, Value::Bool(true)));
+    let has_options = call.arguments.all().any(|option| !matches!(option, Value::Bool(true)));
     let keyed = keyed(value, call)?;
     // If any key has no hash, Ansible compares the items exactly.
     let unhashed = keyed.iter().find_map(|(key, _)| key.hash_key().err());
@@ -368,11 +302,7 @@ fn all_lists(value: &Value, call: &mut Call<'_>) -> Outcome<Vec<Vec<Value>>> {
     [value]
         .into_iter()
         .chain(&others)
-        .map(|list| {
-            Value::from_iter(items(list, call)?)
-                .items()
-                .map_err(mandatory)
-        })
+        .map(|list| Value::from_iter(items(list, call)?).items().map_err(mandatory))
         .collect()
 }
 
@@ -380,50 +310,32 @@ fn zip(value: &Value, call: &mut Call<'_>) -> Outcome {
     let lists = all_lists(value, call)?;
     let row =
         |at: usize| Value::Tuple(Vec::from_iter(lists.iter().map(|list| list[at].clone())).into());
-    Ok((0..lists.iter().map(Vec::len).min().unwrap_or(0))
-        .map(row)
-        .collect())
+    Ok((0..lists.iter().map(Vec::len).min().unwrap_or(0)).map(row).collect())
 }
 
 fn product(value: &Value, call: &mut Call<'_>) -> Outcome {
     let mut rows = vec![Vec::new()];
     for (index, list) in all_lists(value, call)?.into_iter().enumerate() {
-        call.budget.spend(
-            rows.len()
-                .saturating_mul(list.len())
-                .saturating_mul(index + 1),
-        )?;
+        call.budget.spend(rows.len().saturating_mul(list.len()).saturating_mul(index + 1))?;
         rows = rows
             .iter()
             .flat_map(|row| list.chunks(1).map(move |item| [row, item].concat()))
             .collect();
     }
-    Ok(rows
-        .into_iter()
-        .map(|row| Value::Tuple(row.into()))
-        .collect())
+    Ok(rows.into_iter().map(|row| Value::Tuple(row.into())).collect())
 }
 
 fn batch(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (mut items, size) = (
-        value.items()?,
-        positive(&call.arguments.required("linecount")?)?,
-    );
+    let (mut items, size) = (value.items()?, positive(&call.arguments.required("linecount")?)?);
     if let Some(fill) = call.arguments.unless_none("fill_with") {
         call.budget.spend(size)?;
         items.resize(items.len().next_multiple_of(size), fill);
     }
-    Ok(items
-        .chunks(size)
-        .map(|row| Value::from_iter(row.to_vec()))
-        .collect())
+    Ok(items.chunks(size).map(|row| Value::from_iter(row.to_vec())).collect())
 }
 
 fn slice(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (items, count) = (
-        value.items()?,
-        positive(&call.arguments.required("slices")?)?,
-    );
+    let (items, count) = (value.items()?, positive(&call.arguments.required("slices")?)?);
     call.budget.spend(count)?;
     let fill = call.arguments.unless_none("fill_with");
     let (size, longer, mut items) = (items.len() / count, items.len() % count, items.into_iter());

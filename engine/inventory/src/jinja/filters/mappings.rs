@@ -38,20 +38,14 @@ fn dictsort(value: &Value, call: &mut Call<'_>) -> Outcome {
         let key = if is_by_key { &entry.0 } else { &entry.1 };
         (sort_key(key.clone(), is_exact), Value::pair(entry))
     });
-    Ok(sorted(
-        keyed.collect(),
-        call.arguments.or("reverse", false).int()? != 0,
-    )?
-    .into_iter()
-    .map(|pair| pair.1)
-    .collect())
+    Ok(sorted(keyed.collect(), call.arguments.or("reverse", false).int()? != 0)?
+        .into_iter()
+        .map(|pair| pair.1)
+        .collect())
 }
 
 fn field_names(call: &mut Call<'_>) -> [Value; 2] {
-    [
-        call.arguments.or("key_name", "key"),
-        call.arguments.or("value_name", "value"),
-    ]
+    [call.arguments.or("key_name", "key"), call.arguments.or("value_name", "value")]
 }
 
 fn dict2items(value: &Value, call: &mut Call<'_>) -> Outcome {
@@ -75,13 +69,7 @@ fn items2dict(value: &Value, call: &mut Call<'_>) -> Outcome {
             _ => invalid("an item for `items2dict` lacks its key or its value"),
         }
     };
-    Value::map(
-        value
-            .lazy_items()?
-            .into_iter()
-            .map(entry)
-            .collect::<Outcome<Vec<_>>>()?,
-    )
+    Value::map(value.lazy_items()?.into_iter().map(entry).collect::<Outcome<Vec<_>>>()?)
 }
 
 /// `key | extract(container, more)` is `container[key][more]`, where `more` may be a list of keys.
@@ -97,10 +85,8 @@ fn extract(key: &Value, call: &mut Call<'_>) -> Outcome {
 
 fn combine(value: &Value, call: &mut Call<'_>) -> Outcome {
     let given = Value::from_iter([value.clone()].into_iter().chain(call.arguments.rest()));
-    let (is_recursive, lists) = (
-        call.arguments.flag("recursive")?,
-        call.arguments.or("list_merge", "replace"),
-    );
+    let (is_recursive, lists) =
+        (call.arguments.flag("recursive")?, call.arguments.or("list_merge", "replace"));
     if !matches!(lists.text()?, "replace" | "keep" | "append" | "prepend") {
         return unsupported("this `list_merge`");
     }

@@ -96,9 +96,7 @@ fn round(value: &Value, call: &mut Call<'_>) -> Outcome {
         }
         // Printing rounds the exact value, and halves to even, as Python does.
         ("common", Value::Float(_)) => fraction(
-            format!("{number:.*}", places.unsigned_abs().into())
-                .parse()
-                .unwrap_or(f64::NAN),
+            format!("{number:.*}", places.unsigned_abs().into()).parse().unwrap_or(f64::NAN),
         ),
         ("common", _) => value.int().map(Value::Int),
         ("ceil", _) => fraction((number * scale).ceil() / scale + 0.0),

@@ -34,9 +34,7 @@ pub fn named(name: &str) -> Option<Filter> {
         "pprint" => pprint,
         "quote" => |v, _| match v {
             Value::None => Ok("''".into()),
-            _ => Ok(runbook_model::shell::quote(&v.printed()?)
-                .replace(r"'\''", r#"'"'"'"#)
-                .into()),
+            _ => Ok(runbook_model::shell::quote(&v.printed()?).replace(r"'\''", r#"'"'"'"#).into()),
         },
         "regex_replace" => |v, c| regexes::replace(&v.printed()?, &mut c.arguments, c.budget),
         "regex_search" => |v, c| regexes::search(&v.printed()?, &mut c.arguments, c.budget),
@@ -57,10 +55,7 @@ pub fn named(name: &str) -> Option<Filter> {
         "tojson" => |v, c| {
             let for_html =
                 |text: String, c: char| text.replace(c, &format!("\\u{:04x}", u32::from(c)));
-            Ok("<>&'"
-                .chars()
-                .fold(to_json(v, c, true, None)?, for_html)
-                .into())
+            Ok("<>&'".chars().fold(to_json(v, c, true, None)?, for_html).into())
         },
         "to_yaml" => |v, c| to_yaml(v, c, 2, true),
         "to_nice_yaml" => |v, c| to_yaml(v, c, 4, false),
@@ -80,10 +75,8 @@ fn to_json(
     sorts_keys: bool,
     indent: Option<usize>,
 ) -> Outcome<String> {
-    let sorts_keys = call
-        .arguments
-        .keyword("sort_keys")
-        .map_or(Ok(sorts_keys), |flag| flag.is_true())?;
+    let sorts_keys =
+        call.arguments.keyword("sort_keys").map_or(Ok(sorts_keys), |flag| flag.is_true())?;
     let indent = match call.arguments.keyword("indent") {
         None => indent,
         Some(Value::None) => None,
@@ -156,27 +149,16 @@ fn indent(value: &Value, call: &mut Call<'_>) -> Outcome {
     let (first, blank) = (call.arguments.flag("first")?, call.arguments.flag("blank")?);
     let text = format!("{}\n", value.text()?);
     let lines = text_methods::lines(&text, false)?;
-    call.budget
-        .spend_on_text(lines.len().saturating_mul(margin.len()))?;
+    call.budget.spend_on_text(lines.len().saturating_mul(margin.len()))?;
     let lines = lines.iter().enumerate().map(|(index, line)| {
-        let is_indented = if index == 0 {
-            first
-        } else {
-            blank || !line.is_empty()
-        };
+        let is_indented = if index == 0 { first } else { blank || !line.is_empty() };
         format!("{}{line}", if is_indented { &margin } else { "" })
     });
     Ok(Vec::from_iter(lines).join("\n").into())
 }
 
 fn escape(value: &Value, _: &mut Call<'_>) -> Outcome {
-    let entities = [
-        ('&', "&amp;"),
-        ('<', "&lt;"),
-        ('>', "&gt;"),
-        ('"', "&#34;"),
-        ('\'', "&#39;"),
-    ];
+    let entities = [('&', "&amp;"), ('<', "&lt;"), ('>', "&gt;"), ('"', "&#34;"), ('\'', "&#39;")];
     let replace = |text: String, (c, entity)| text.replace::<char>(c, entity);
     Ok(entities.into_iter().fold(value.printed()?, replace).into())
 }

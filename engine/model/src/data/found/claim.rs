@@ -72,11 +72,8 @@ impl ClaimFacts<'_> {
         }
         // `etcd.bak` is a copy, even if the host had another address then. `etcd-events` may be a
         // second cluster whose members have the same names.
-        let has_local_name = self.listed.is_empty()
-            || self
-                .listed
-                .iter()
-                .any(|entry| entry.name == self.local_name);
+        let has_local_name =
+            self.listed.is_empty() || self.listed.iter().any(|entry| entry.name == self.local_name);
         has_local_name && suffix.starts_with(['.', '/'])
     }
 
@@ -85,27 +82,16 @@ impl ClaimFacts<'_> {
         let Some(current) = self.current else {
             return false;
         };
-        let mut distinct = self
-            .listed
-            .iter()
-            .filter(|entry| !entry.has_default_peer_url());
+        let mut distinct = self.listed.iter().filter(|entry| !entry.has_default_peer_url());
         distinct.any(|entry| current.iter().any(|member| member.id == entry.id))
     }
 }
 
 /// Compares one entry of the copy's list with one member of the cluster.
 fn by_entry(entry: &Member, spec: &MemberSpec) -> Claim {
-    let client_urls = entry
-        .client_urls
-        .iter()
-        .filter_map(|url| EndpointUrl::parse(url));
-    let on_same_port: Vec<_> = client_urls
-        .filter(|url| url.port == spec.client_port)
-        .collect();
-    if on_same_port
-        .iter()
-        .any(|url| url.host == spec.address && !url.is_loopback())
-    {
+    let client_urls = entry.client_urls.iter().filter_map(|url| EndpointUrl::parse(url));
+    let on_same_port: Vec<_> = client_urls.filter(|url| url.port == spec.client_port).collect();
+    if on_same_port.iter().any(|url| url.host == spec.address && !url.is_loopback()) {
         return Claim::MemberUrl;
     }
     if !entry.has_default_peer_url() {

@@ -36,11 +36,7 @@ pub fn judged(view: &View) -> Vec<(FoundCopy<'_>, CopyState)> {
         return Vec::new();
     }
     let known = KnownData {
-        members: view
-            .member_copies()
-            .into_iter()
-            .map(|data| dated(view, data))
-            .collect(),
+        members: view.member_copies().into_iter().map(|data| dated(view, data)).collect(),
         backups: view.backup_copies().map(|data| dated(view, data)).collect(),
         has_named_snapshot: view.has_named_backup(),
     };
@@ -55,9 +51,7 @@ pub fn in_state(view: &View, fits: impl Fn(&CopyState) -> bool) -> Vec<DataCopy<
 
 /// The copies that may be this cluster's. Unlike their states, this needs no comparison.
 pub fn of_cluster(view: &View) -> impl Iterator<Item = DataCopy<'_>> {
-    all(view)
-        .filter(|found| found.origin.may_be_ours())
-        .map(|found| found.copy.data)
+    all(view).filter(|found| found.origin.may_be_ours()).map(|found| found.copy.data)
 }
 
 /// The reasons for each copy's state, for `-v`.
@@ -71,18 +65,12 @@ pub fn explain(view: &View) -> Vec<String> {
 
 fn all(view: &View) -> impl Iterator<Item = FoundCopy<'_>> {
     view.readable_copies().filter_map(|data| {
-        Some(FoundCopy {
-            origin: origin(view, &data)?,
-            copy: dated(view, data),
-        })
+        Some(FoundCopy { origin: origin(view, &data)?, copy: dated(view, data) })
     })
 }
 
 pub(super) fn dated<'a>(view: &View, data: DataCopy<'a>) -> DatedCopy<'a> {
-    DatedCopy {
-        written_s: view.written_s(&data),
-        data,
-    }
+    DatedCopy { written_s: view.written_s(&data), data }
 }
 
 /// None unless the search has found the copy.
@@ -99,10 +87,7 @@ pub fn origin<'a>(view: &'a View, copy: &DataCopy<'_>) -> Option<Origin<'a>> {
         suffix: None,
         is_named: false,
     };
-    if let Some(Ok(directory)) = copy
-        .directory()
-        .and_then(|place| view.directories.get(&place))
-    {
+    if let Some(Ok(directory)) = copy.directory().and_then(|place| view.directories.get(&place)) {
         facts.listed = directory.named_members();
         facts.suffix = path.strip_prefix(&spec.data_dir);
         facts.is_named = spec.data_copy.as_deref() == Some(path);
@@ -111,10 +96,7 @@ pub fn origin<'a>(view: &'a View, copy: &DataCopy<'_>) -> Option<Origin<'a>> {
         Some(file) if !facts.is_named => file.untrusted_writer(spec, view),
         Some(_) | None => None,
     };
-    Some(Origin {
-        claim: facts.decide(),
-        untrusted_writer,
-    })
+    Some(Origin { claim: facts.decide(), untrusted_writer })
 }
 
 /// Why a person has to vouch for a found copy.
@@ -133,16 +115,10 @@ pub(super) fn is_left_behind(view: &View, copy: &DataCopy<'_>) -> bool {
 pub(super) fn newest_write_s(view: &View) -> Option<i64> {
     let trusted = all(view)
         .filter(|found| found.origin.may_be_ours() && found.origin.untrusted_writer.is_none());
-    let mut copies: Vec<_> = trusted
-        .map(|found| found.copy.data)
-        .chain(view.backup_copies())
-        .collect();
+    let mut copies: Vec<_> =
+        trusted.map(|found| found.copy.data).chain(view.backup_copies()).collect();
     if !view.is_empty_cluster() {
         copies.extend(view.member_copies());
     }
-    copies
-        .iter()
-        .filter(|copy| !copy.is_blank())
-        .filter_map(|copy| view.written_s(copy))
-        .max()
+    copies.iter().filter(|copy| !copy.is_blank()).filter_map(|copy| view.written_s(copy)).max()
 }

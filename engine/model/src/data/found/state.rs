@@ -72,20 +72,11 @@ pub(super) fn decide<'a>(
     known: &KnownData<'a>,
 ) -> Vec<(FoundCopy<'a>, CopyState)> {
     found.sort_by_cached_key(|one| Reverse(progress(one)));
-    let kept: Vec<_> = found
-        .iter()
-        .filter(|one| one.origin.may_be_ours() && known.keeps(&one.copy))
-        .collect();
-    let ignored: Vec<_> = found
-        .iter()
-        .map(|one| why_ignored(one, &kept, known))
-        .collect();
-    let unused: Vec<_> = found
-        .iter()
-        .zip(&ignored)
-        .filter(|(_, why)| why.is_none())
-        .map(|(one, _)| one)
-        .collect();
+    let kept: Vec<_> =
+        found.iter().filter(|one| one.origin.may_be_ours() && known.keeps(&one.copy)).collect();
+    let ignored: Vec<_> = found.iter().map(|one| why_ignored(one, &kept, known)).collect();
+    let unused: Vec<_> =
+        found.iter().zip(&ignored).filter(|(_, why)| why.is_none()).map(|(one, _)| one).collect();
     let states: Vec<_> = found
         .iter()
         .zip(ignored)
@@ -104,9 +95,7 @@ fn why_ignored(
         return Some(CopyState::OtherCluster);
     }
     // In a series of nightly snapshots, the members may only prove the last one, and that one the rest.
-    let is_in_kept_copy = kept
-        .iter()
-        .any(|later| later.copy.data.replaces(&one.copy.data));
+    let is_in_kept_copy = kept.iter().any(|later| later.copy.data.replaces(&one.copy.data));
     if is_in_kept_copy || known.keeps(&one.copy) {
         return Some(CopyState::KeptByMember);
     }
@@ -114,10 +103,7 @@ fn why_ignored(
         return None;
     }
     // Otherwise, every backup from before the last compaction would raise an alarm.
-    let why = known
-        .members
-        .iter()
-        .find_map(|member| member.probably_contains(&one.copy.data))?;
+    let why = known.members.iter().find_map(|member| member.probably_contains(&one.copy.data))?;
     Some(CopyState::ProbablyKept(why))
 }
 
@@ -138,29 +124,17 @@ fn state_of_unused(
         return CopyState::AnotherWasNamed;
     }
     // Someone has restored by hand, left `etcd.bak` behind, and used the cluster since.
-    if known
-        .members
-        .iter()
-        .any(|member| member.has_gone_on_from(&one.copy.data))
-    {
+    if known.members.iter().any(|member| member.has_gone_on_from(&one.copy.data)) {
         return CopyState::MembersWentOn;
     }
-    if known
-        .backups
-        .iter()
-        .any(|backup| is_behind_backup(one, backup, known))
-    {
+    if known.backups.iter().any(|backup| is_behind_backup(one, backup, known)) {
         return CopyState::BehindBackup;
     }
     if unused.iter().any(|other| is_behind_copy(one, other)) {
         return CopyState::BehindFoundCopy;
     }
     // A snapshot is older than the failure, so restoring one is always a person's decision.
-    if one.is_trusted_directory() {
-        CopyState::Recoverable
-    } else {
-        CopyState::NeedsPerson
-    }
+    if one.is_trusted_directory() { CopyState::Recoverable } else { CopyState::NeedsPerson }
 }
 
 fn is_behind_backup(one: &FoundCopy<'_>, backup: &DatedCopy<'_>, known: &KnownData<'_>) -> bool {
@@ -187,28 +161,16 @@ fn is_behind_copy(one: &FoundCopy<'_>, other: &FoundCopy<'_>) -> bool {
 /// Copies of other clusters aren't ranked.
 fn progress(one: &FoundCopy<'_>) -> Option<impl Ord + use<>> {
     let data = &one.copy.data;
-    let writes = data
-        .database
-        .revision
-        .saturating_add_unsigned(data.pending_writes.len() as u64);
+    let writes = data.database.revision.saturating_add_unsigned(data.pending_writes.len() as u64);
     let is_trusted = one.origin.doubt().is_none();
     let has_own_database = data.base.is_none();
-    let rank = (
-        writes,
-        is_trusted,
-        has_own_database,
-        data.term(),
-        data.index(),
-        data.time_s,
-    );
+    let rank = (writes, is_trusted, has_own_database, data.term(), data.index(), data.time_s);
     one.origin.may_be_ours().then_some(rank)
 }
 
 impl KnownData<'_> {
     fn keeps(&self, copy: &DatedCopy<'_>) -> bool {
-        self.members
-            .iter()
-            .any(|member| member.data.replaces(&copy.data))
+        self.members.iter().any(|member| member.data.replaces(&copy.data))
     }
 }
 
@@ -231,10 +193,7 @@ impl DatedCopy<'_> {
         }
         let has_passed =
             self.data.database.revision > other.highest_revision() && !self.is_older_than(other);
-        has_passed
-            || self
-                .seconds_after(other)
-                .is_some_and(|seconds| seconds > DAY_S)
+        has_passed || self.seconds_after(other).is_some_and(|seconds| seconds > DAY_S)
     }
 
     fn is_older_than(&self, other: &DataCopy<'_>) -> bool {

@@ -47,10 +47,7 @@ fn whose_data_a_copy_is() {
                 ..Member::default()
             }],
             cluster: vec![&spec],
-            current: Some(&[Member {
-                id: 1,
-                ..Member::default()
-            }]),
+            current: Some(&[Member { id: 1, ..Member::default() }]),
             local_name: name,
             suffix,
             is_named: false,
@@ -72,25 +69,13 @@ fn data(keys: &str) -> DatedCopy<'static> {
         last_writes: Some(writes.collect()),
         ..StoredDatabase::default()
     };
-    DatedCopy {
-        data: DataCopy {
-            database,
-            ..DataCopy::default()
-        },
-        written_s: None,
-    }
+    DatedCopy { data: DataCopy { database, ..DataCopy::default() }, written_s: None }
 }
 
 fn found(source: Source<'static>, keys: &str, claim: Claim) -> FoundCopy<'static> {
     let mut copy = data(keys);
     copy.data.source = source;
-    FoundCopy {
-        copy,
-        origin: Origin {
-            claim,
-            untrusted_writer: None,
-        },
-    }
+    FoundCopy { copy, origin: Origin { claim, untrusted_writer: None } }
 }
 
 #[test]
@@ -121,18 +106,13 @@ fn what_a_repair_does_with_a_copy() {
     for (situation, member, backup, copies, expected) in cases {
         let mut own = data(member);
         if !member.contains('.') {
-            let writes = copies
-                .iter()
-                .flat_map(|found| found.copy.data.database.writes());
+            let writes = copies.iter().flat_map(|found| found.copy.data.database.writes());
             let missing = own.data.database.search_for(writes).writes.into_iter();
             own.data.database.found.writes =
                 missing.map(|write| (write, Presence::Missing)).collect();
         }
-        let known = KnownData {
-            members: vec![own],
-            backups: vec![data(backup)],
-            ..KnownData::default()
-        };
+        let known =
+            KnownData { members: vec![own], backups: vec![data(backup)], ..KnownData::default() };
         let (_, state) = decide(copies, &known).pop().unwrap();
         assert_eq!(state.to_string(), expected.to_string(), "{situation}");
     }

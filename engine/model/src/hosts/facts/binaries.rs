@@ -8,19 +8,11 @@ use super::Tool;
 use crate::host::HostName;
 
 /// Directories that a probe searches for etcd's tools, after those in its request.
-pub const PATH_DIRS: [&str; 6] = [
-    "/usr/local/sbin",
-    "/usr/local/bin",
-    "/usr/sbin",
-    "/usr/bin",
-    "/sbin",
-    "/bin",
-];
+pub const PATH_DIRS: [&str; 6] =
+    ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
 
 /// Programs that only some actions run, and that a host may lack.
-pub const HELPERS: [&str; 7] = [
-    "apt-get", "crictl", "ctr", "gzip", "setpriv", "tar", "useradd",
-];
+pub const HELPERS: [&str; 7] = ["apt-get", "crictl", "ctr", "gzip", "setpriv", "tar", "useradd"];
 
 /// Reported together with etcd's tools.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,9 +48,7 @@ impl BinaryFacts {
     ) -> Option<String> {
         let mut paths = tools.into_iter().map(|tool| &tool.path);
         let path = paths.find(|path| self.binary_of(path).is_none())?;
-        Some(format!(
-            "`{path}` on `{host}` is a script, and it's unknown which binary it calls"
-        ))
+        Some(format!("`{path}` on `{host}` is a script, and it's unknown which binary it calls"))
     }
 
     /// The file that starting this `etcd` runs, as far as that is known.

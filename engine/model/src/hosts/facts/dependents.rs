@@ -42,11 +42,7 @@ impl Account {
     /// Whether it surely lacks some of these rights: 4 to read, 2 to write, 1 to enter or run. An empty
     /// `group` is that of the owner.
     pub fn lacks(&self, rights: u32, (owner, group, mode): (&str, &str, u32)) -> bool {
-        let group = if group.is_empty() && owner == "root" {
-            "root"
-        } else {
-            group
-        };
+        let group = if group.is_empty() && owner == "root" { "root" } else { group };
         let granted = match &self.groups {
             _ if self.overrides_modes => return false,
             _ if self.user.iter().any(|name| name == owner) => mode >> 6,
@@ -83,11 +79,7 @@ mod tests {
             (("root", "root", 0o644), (false, false)),
         ] {
             let lacks = |account: &Account| account.lacks(4, access);
-            assert_eq!(
-                (lacks(&measured), lacks(&Account::named("etcd"))),
-                expected,
-                "{access:?}"
-            );
+            assert_eq!((lacks(&measured), lacks(&Account::named("etcd"))), expected, "{access:?}");
             assert!(!lacks(&Account::named("root")));
         }
     }

@@ -98,10 +98,7 @@ impl<'de> Deserialize<'de> for SudoFailure {
 impl HostError {
     /// Whether the host may be down. One that rejects a login, a key or sudo is running.
     pub const fn is_unreachable(&self) -> bool {
-        matches!(
-            self,
-            HostError::Unreachable { .. } | HostError::Timeout { .. }
-        )
+        matches!(self, HostError::Unreachable { .. } | HostError::Timeout { .. })
     }
 
     /// How to reach the host.
@@ -132,9 +129,8 @@ impl HostError {
 fn held_by(lock: Option<&LockFacts>) -> String {
     match lock {
         None => "no one holds it".to_owned(),
-        Some(lock) => format!(
-            "run `{}` by `{}` has held it since {}",
-            lock.run, lock.holder, lock.since
-        ),
+        Some(lock) => {
+            format!("run `{}` by `{}` has held it since {}", lock.run, lock.holder, lock.since)
+        }
     }
 }

@@ -120,10 +120,7 @@ impl ProbeRequest {
     /// Asks for the owners and digests of files and their directories, and for any certificates in
     /// them. Keys aren't read.
     pub fn tls_files(paths: Vec<String>) -> Self {
-        let digest = |path: &String| FileQuery {
-            path: path.clone(),
-            content_limit: 0,
-        };
+        let digest = |path: &String| FileQuery { path: path.clone(), content_limit: 0 };
         let dirs = paths.iter().filter_map(|path| path.rsplit_once('/'));
         Self {
             files: paths.iter().map(digest).collect(),
@@ -135,10 +132,7 @@ impl ProbeRequest {
 
     /// The request for the second round trip of `api_server_files`, after the first one's answer.
     pub fn with_api_server_files(&self, facts: &super::HostFacts) -> Option<Self> {
-        let api_server = facts
-            .api_server
-            .as_ref()
-            .filter(|_| self.api_server_files)?;
+        let api_server = facts.api_server.as_ref().filter(|_| self.api_server_files)?;
         let paths = api_server.tls_files().into_iter().flatten().cloned();
         let mut request = self.clone();
         request.merge(&Self::tls_files(paths.collect()));
@@ -164,9 +158,7 @@ impl ProbeRequest {
         add(&mut self.disks, others, |other| &other.disks);
         add(&mut self.ports, others, |other| &other.ports);
         add(&mut self.services, others, |other| &other.services);
-        add(&mut self.dependents_of, others, |other| {
-            &other.dependents_of
-        });
+        add(&mut self.dependents_of, others, |other| &other.dependents_of);
         add(&mut self.bin_dirs, others, |other| &other.bin_dirs);
         add(&mut self.users, others, |other| &other.users);
         add(&mut self.certificates, others, |other| &other.certificates);
@@ -229,10 +221,7 @@ fn add<T: Clone + Eq + Hash>(
         return;
     }
     let mut known: HashSet<&T> = mine.iter().collect();
-    let new = others
-        .iter()
-        .flat_map(list)
-        .filter(|item| known.insert(*item));
+    let new = others.iter().flat_map(list).filter(|item| known.insert(*item));
     let new: Vec<_> = new.cloned().collect();
     mine.extend(new);
 }

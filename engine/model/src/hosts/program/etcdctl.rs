@@ -73,9 +73,7 @@ pub fn variables(spec: &MemberSpec) -> Vec<(String, String)> {
         }
     }
     let named = all.into_iter();
-    named
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect()
+    named.map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// The member's URL, if these are the variables of a command that uses `member.etcdctl`.
@@ -161,56 +159,34 @@ mod tests {
 
     #[test]
     fn offers_clients_certificates_before_the_members_own() {
-        let offered: Vec<_> = certificates(&member())
-            .into_iter()
-            .map(|pair| pair.cert)
-            .collect();
+        let offered: Vec<_> = certificates(&member()).into_iter().map(|pair| pair.cert).collect();
         assert_eq!(
             offered[..3],
-            [
-                "/pki/healthcheck-client.crt",
-                "/pki/server.crt",
-                "/pki/peer.crt"
-            ]
+            ["/pki/healthcheck-client.crt", "/pki/server.crt", "/pki/peer.crt"]
         );
     }
 
     #[test]
     fn needs_no_files_without_tls() {
-        let spec = MemberSpec {
-            scheme: Scheme::Http,
-            ..member()
-        };
+        let spec = MemberSpec { scheme: Scheme::Http, ..member() };
         let expected = [(ENDPOINT.to_owned(), "http://10.0.0.1:2379".to_owned())];
         assert_eq!(variables(&spec), expected);
     }
 
     #[test]
     fn stays_on_the_host_behind_nat() {
-        let spec = MemberSpec {
-            listen_address: "192.168.0.1".parse().ok(),
-            ..member()
-        };
+        let spec = MemberSpec { listen_address: "192.168.0.1".parse().ok(), ..member() };
         assert_eq!(endpoint(&variables(&spec)), Some("https://127.0.0.1:2379"));
     }
 
     #[test]
     fn advises_only_what_is_missing() {
         let own = variables(&member());
-        let (denied, late) = (
-            "Error: etcdserver: permission denied",
-            "context deadline exceeded",
-        );
+        let (denied, late) = ("Error: etcdserver: permission denied", "context deadline exceeded");
         let says = |script, env, messages, has_login, word| {
             advice(script, env, messages, has_login).is_some_and(|text| text.contains(word))
         };
-        assert!(says(
-            "etcdctl get a",
-            &own[..],
-            denied,
-            false,
-            "etcd_username"
-        ));
+        assert!(says("etcdctl get a", &own[..], denied, false, "etcd_username"));
         assert!(says("etcdctl get a", &[], late, false, "{member.etcdctl}"));
         assert_eq!(advice("etcdctl get a", &own, denied, true), None);
         assert_eq!(advice("etcdctl get a", &own, late, false), None);

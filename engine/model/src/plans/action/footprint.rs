@@ -40,49 +40,27 @@ impl Action {
         let local = |path, usage| vec![Resource::LocalFile { path, usage }];
         let certificates = |dir, change| local(dir, LocalUse::Certificates(change));
         let system = |change| vec![Resource::System(change)];
-        let data_dir = |path, change, kept_as| {
-            vec![Resource::DataDir {
-                path,
-                change,
-                kept_as,
-            }]
-        };
+        let data_dir = |path, change, kept_as| vec![Resource::DataDir { path, change, kept_as }];
         let service = |name, state, at_boot, manifest| {
-            vec![Resource::Service {
-                name,
-                state,
-                at_boot,
-                manifest,
-            }]
+            vec![Resource::Service { name, state, at_boot, manifest }]
         };
         let (runs_on, needs_undo, resources) = match self {
             Action::User { name, .. } => (Host, true, system(SystemChange::User(name))),
             Action::Directory { path, access } => {
                 (Host, true, file(path, FileState::Directory(access)))
             }
-            Action::WriteFile {
-                path,
-                content,
-                access,
-            } => {
+            Action::WriteFile { path, content, access } => {
                 let state = FileState::Written { content, access };
                 (Host, true, file(path, state))
             }
-            Action::Line {
-                path,
-                line,
-                pattern,
-                ..
-            } => {
+            Action::Line { path, line, pattern, .. } => {
                 let (line, pattern) = (line.as_deref(), pattern.as_deref());
                 (Host, true, file(path, FileState::Line { line, pattern }))
             }
             Action::RemoveFile { path, .. } => (Host, true, file(path, FileState::Absent)),
-            Action::SetAccess { path, result, .. } => (
-                Host,
-                true,
-                file(path, FileState::NewAccess(result.as_ref())),
-            ),
+            Action::SetAccess { path, result, .. } => {
+                (Host, true, file(path, FileState::NewAccess(result.as_ref())))
+            }
             Action::Tree { path, change } => match change {
                 TreeChange::Remove | TreeChange::RemoveWithoutUndo => {
                     (Host, true, file(path, FileState::Absent))
@@ -93,18 +71,8 @@ impl Action {
             Action::CopyOver { dest, .. } => (Host, true, file(dest, FileState::Copied)),
             Action::CopyFile { copy, .. } => (Host, true, file(copy, FileState::SafetyCopy)),
             Action::PutBack { path } => (Host, false, file(path, FileState::AsBefore)),
-            Action::Upload {
-                source,
-                dest,
-                sha256,
-                access,
-                ..
-            } => {
-                let state = FileState::Uploaded {
-                    source,
-                    sha256: sha256.as_deref(),
-                    access,
-                };
+            Action::Upload { source, dest, sha256, access, .. } => {
+                let state = FileState::Uploaded { source, sha256: sha256.as_deref(), access };
                 (Host, true, file(dest, state))
             }
             Action::RemoveUpload { path }
@@ -140,52 +108,26 @@ impl Action {
             }
             Action::Reboot { .. } => (Host, true, system(SystemChange::Reboot)),
             Action::DaemonReload | Action::MeasureDisk { .. } => (Host, false, Vec::new()),
-            Action::Service {
-                unit,
-                state,
-                enabled,
-                ..
-            } => (Host, true, service(unit, *state, *enabled, None)),
-            Action::StaticPod {
-                name,
-                manifest,
-                aside,
-                state,
-                ..
-            } => {
+            Action::Service { unit, state, enabled, .. } => {
+                (Host, true, service(unit, *state, *enabled, None))
+            }
+            Action::StaticPod { name, manifest, aside, state, .. } => {
                 let manifest = Some((manifest.as_str(), aside.as_str()));
                 (Host, true, service(name, *state, None, manifest))
             }
-            Action::Container {
-                service: name,
-                state,
-                ..
+            Action::Container { service: name, state, .. }
+            | Action::Pod { service: name, state, .. } => {
+                (Host, true, service(name, *state, None, None))
             }
-            | Action::Pod {
-                service: name,
-                state,
-                ..
-            } => (Host, true, service(name, *state, None, None)),
-            Action::ArchiveDataDir {
-                data_dir: path,
-                aside,
-            } => {
+            Action::ArchiveDataDir { data_dir: path, aside } => {
                 let resources = data_dir(path, DataDirChange::Archived, Some(aside.as_str()));
                 (Host, true, resources)
             }
-            Action::ReinstateDataDir {
-                data_dir: path,
-                failed,
-                ..
-            } => {
+            Action::ReinstateDataDir { data_dir: path, failed, .. } => {
                 let resources = data_dir(path, DataDirChange::Reinstated, Some(failed.as_str()));
                 (Host, false, resources)
             }
-            Action::RestoreDataDir {
-                data_dir: path,
-                origin,
-                ..
-            } => {
+            Action::RestoreDataDir { data_dir: path, origin, .. } => {
                 let resources = data_dir(path, DataDirChange::Restored(origin), None);
                 (Host, true, resources)
             }
@@ -202,21 +144,15 @@ impl Action {
                     renew_s.map_or(CertificateChange::Issued, |_| CertificateChange::Renewed);
                 (ControlHost, true, certificates(dir, change))
             }
-            Action::RotateCa { dir, .. } => (
-                ControlHost,
-                true,
-                certificates(dir, CertificateChange::NewCa),
-            ),
-            Action::RestoreSecrets { dir, .. } => (
-                ControlHost,
-                true,
-                certificates(dir, CertificateChange::FromBackup),
-            ),
-            Action::ReinstateCertificates { dir, .. } => (
-                ControlHost,
-                false,
-                certificates(dir, CertificateChange::AsBefore),
-            ),
+            Action::RotateCa { dir, .. } => {
+                (ControlHost, true, certificates(dir, CertificateChange::NewCa))
+            }
+            Action::RestoreSecrets { dir, .. } => {
+                (ControlHost, true, certificates(dir, CertificateChange::FromBackup))
+            }
+            Action::ReinstateCertificates { dir, .. } => {
+                (ControlHost, false, certificates(dir, CertificateChange::AsBefore))
+            }
             Action::SaveSnapshot { dest, onto, .. } => {
                 let mut resources = local(dest, LocalUse::SavedBackup);
                 for path in onto.iter().flat_map(ReplayBase::backups) {
@@ -227,29 +163,20 @@ impl Action {
             Action::StoreBackup { dest } => {
                 (ControlHost, false, local(dest, LocalUse::StoredBackup))
             }
-            Action::Download { source, dest } => (
-                ControlHost,
-                false,
-                local(dest, LocalUse::Downloaded(source)),
-            ),
+            Action::Download { source, dest } => {
+                (ControlHost, false, local(dest, LocalUse::Downloaded(source)))
+            }
             Action::ChangeCluster { change, .. } => {
                 let (needs_undo, resource) = describe_cluster_change(change);
                 (EtcdApi, needs_undo, vec![resource])
             }
             Action::RestoreKeys { restore, undo } => {
                 let needs_undo = !undo && !restore.keys.is_empty();
-                let resource = Resource::Keys {
-                    restore,
-                    is_undo: *undo,
-                };
+                let resource = Resource::Keys { restore, is_undo: *undo };
                 (EtcdApi, needs_undo, vec![resource])
             }
         };
-        Footprint {
-            runs_on,
-            needs_undo,
-            resources,
-        }
+        Footprint { runs_on, needs_undo, resources }
     }
 
     pub fn resources(&self) -> impl Iterator<Item = Resource<'_>> {
@@ -302,10 +229,8 @@ mod tests {
 
     #[test]
     fn only_temporary_files_with_the_runs_id_are_scratch_work() {
-        let directory = |path: &str| Action::Directory {
-            path: path.to_owned(),
-            access: Access::default(),
-        };
+        let directory =
+            |path: &str| Action::Directory { path: path.to_owned(), access: Access::default() };
         assert!(directory("/var/tmp/runbook-r1").is_scratch_work("r1"));
         assert!(!directory("/var/tmp/runbook-r2").is_scratch_work("r1"));
         // A stopped pod's manifest is edited there, and then moves back.

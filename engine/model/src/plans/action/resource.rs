@@ -161,14 +161,8 @@ impl<'a> Resource<'a> {
     /// The path, if it is on the way of a transfer or a trial, and contains the run's id.
     pub fn scratch_path(self, run: &str) -> Option<&'a str> {
         let path = match self {
-            Self::File {
-                path,
-                state: FileState::Directory(_) | FileState::Uploaded { .. },
-            }
-            | Self::Scratch {
-                path,
-                usage: ScratchUse::Trial | ScratchUse::Removed,
-            } => path,
+            Self::File { path, state: FileState::Directory(_) | FileState::Uploaded { .. } }
+            | Self::Scratch { path, usage: ScratchUse::Trial | ScratchUse::Removed } => path,
             // Other files in the run's directories outlast it, and a rehearsal also starts a process.
             Self::File { .. }
             | Self::Scratch { .. }
@@ -199,28 +193,17 @@ impl<'a> Resource<'a> {
     /// Whether the content of a member's database or log is changed as a plain file. Only etcd's
     /// names show that for a stopped member, or for a copy of its directory.
     pub fn changes_data_file(self) -> bool {
-        self.replaced_path()
-            .is_some_and(|path| is_data_file(Path::new(path)))
+        self.replaced_path().is_some_and(|path| is_data_file(Path::new(path)))
     }
 
     /// The name that is planned for the old content of a data directory.
     pub const fn kept_as(self) -> Option<&'a str> {
-        if let Self::DataDir { kept_as, .. } = self {
-            kept_as
-        } else {
-            None
-        }
+        if let Self::DataDir { kept_as, .. } = self { kept_as } else { None }
     }
 
     /// Whether a snapshot of the cluster is saved.
     pub const fn is_backup(self) -> bool {
-        matches!(
-            self,
-            Self::LocalFile {
-                usage: LocalUse::SavedBackup,
-                ..
-            }
-        )
+        matches!(self, Self::LocalFile { usage: LocalUse::SavedBackup, .. })
     }
 }
 
@@ -237,10 +220,7 @@ mod tests {
     #[test]
     fn only_new_content_of_a_database_or_log_changes_data() {
         let changes_data = |path, state| Resource::File { path, state }.changes_data_file();
-        for path in [
-            "/srv/e/member//snap/db",
-            "/log/000000000000000a-00000000000003f1.wal",
-        ] {
+        for path in ["/srv/e/member//snap/db", "/log/000000000000000a-00000000000003f1.wal"] {
             assert!(changes_data(path, FileState::Absent), "{path}");
             assert!(changes_data(path, FileState::Copied), "{path}");
             assert!(!changes_data(path, FileState::NewAccess(None)), "{path}");

@@ -16,11 +16,7 @@ pub(super) fn add_stopped_pod(
 ) -> Option<()> {
     let (dir, name) = path.rsplit_once('/')?;
     let (manifests, _run) = dir.rsplit_once(".runbook-")?;
-    let file = SettingsFile::new(
-        format!("{manifests}/{name}"),
-        Format::Manifest,
-        content.text()?,
-    );
+    let file = SettingsFile::new(format!("{manifests}/{name}"), Format::Manifest, content.text()?);
     let next_start = NextStart::from_manifest(&file, &BTreeMap::new()).ok()?;
     let service = host.services.get_mut(name.strip_suffix(".yaml")?);
     *service.filter(|service| service.static_pod.is_none())? = ServiceFacts {

@@ -108,11 +108,7 @@ impl RecordedWorld {
     pub fn new(real: RealWorld, context: &Context) -> Self {
         let recording = Recording::from_context(context);
         let members = real.settings().members.clone();
-        Self {
-            real,
-            members,
-            recording,
-        }
+        Self { real, members, recording }
     }
 
     pub fn with_members(&self, members: BTreeMap<HostName, MemberSpec>) -> Self {
@@ -211,9 +207,7 @@ impl Observe for RecordedWorld {
     }
 
     async fn member(&self, spec: &MemberSpec, query: MemberQuery) -> MemberProbe {
-        let hash = query
-            .hash_at
-            .map(|revision| format!(", hash at {revision}"));
+        let hash = query.hash_at.map(|revision| format!(", hash at {revision}"));
         let question = format!("{}: status{}", member_name(spec), hash.unwrap_or_default());
         self.answer(question, self.real.member(spec, query)).await
     }
@@ -277,22 +271,14 @@ impl Observe for RecordedWorld {
         query: &KeyQuery,
         members: &[MemberSpec],
     ) -> Result<ComparedKeys, KeysProblem> {
-        let KeyQuery {
-            prefix,
-            is_exact,
-            snapshot,
-            revision,
-        } = query;
+        let KeyQuery { prefix, is_exact, snapshot, revision } = query;
         let more = if *is_exact { "" } else { "*" };
         let question = format!("keys {prefix}{more} in {snapshot:?} at {revision:?}");
         self.answer(question, self.real.keys(query, members)).await
     }
 
     async fn auth(&self, member: &MemberSpec, logins: &Logins) -> Result<AuthFacts, String> {
-        let without_users = || AuthFacts {
-            state: AuthState::default(),
-            login: None,
-        };
+        let without_users = || AuthFacts { state: AuthState::default(), login: None };
         let ask = async {
             let facts = self.real.auth(member, logins).await?;
             assert_eq!(facts, without_users(), "passwords can't be recorded");

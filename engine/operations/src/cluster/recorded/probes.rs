@@ -56,8 +56,7 @@ impl Probes {
                 for field in NAMED_FACTS {
                     let keys = json[field].as_object().unwrap().keys();
                     let keys = keys.filter(|key| !is_named(key, &asked));
-                    self.unasked
-                        .extend(keys.map(|key| format!("{field} {key}")));
+                    self.unasked.extend(keys.map(|key| format!("{field} {key}")));
                 }
                 merge(&mut self.facts, json);
             }
@@ -103,9 +102,7 @@ fn questions(request: &ProbeRequest) -> BTreeSet<String> {
     json["file_ages"] = json!(evidence.map(|query| &query.files));
     let mut all = BTreeSet::from(["basic facts".to_owned()]);
     for (field, value) in json.as_object().unwrap() {
-        let items = value
-            .as_array()
-            .map_or(std::slice::from_ref(value), Vec::as_slice);
+        let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
         let items = items.iter().filter(|item| !is_empty(item));
         all.extend(items.map(|item| format!("{field} {}", words(item))));
     }

@@ -20,14 +20,7 @@ fn change_no_plan_of_our_own_cluster() {
 #[test]
 fn change_no_plan_of_any_cluster() {
     let mut found = String::new();
-    for layout in [
-        "own",
-        "kubespray",
-        "debian",
-        "kubeadm",
-        "containers",
-        "pods",
-    ] {
+    for layout in ["own", "kubespray", "debian", "kubeadm", "containers", "pods"] {
         for state in ["healthy", "broken"] {
             found += &replay(layout, state, |_| {}, differences);
         }
@@ -36,27 +29,18 @@ fn change_no_plan_of_any_cluster() {
 }
 
 fn differences(operator: &Operator) -> String {
-    let view = examine(&operator.cluster(), Depth::Quick, &operator.context())
-        .unwrap()
-        .view;
+    let view = examine(&operator.cluster(), Depth::Quick, &operator.context()).unwrap().view;
     let (file, mut found) = (operator.dir.join("own.etcdrb"), String::new());
     for runbook in RUNBOOKS {
-        let (name, shipped) = (
-            runbook.name.trim_end_matches(".etcdrb"),
-            format!("{EMBEDDED}{}", runbook.name),
-        );
+        let (name, shipped) =
+            (runbook.name.trim_end_matches(".etcdrb"), format!("{EMBEDDED}{}", runbook.name));
         let argument = argument_for(name, &view);
         let expected = outcome(operator.plan(shipped.clone(), argument.as_deref()));
         let around = |more| {
             format!("runbook own {{\nabout \"x\"\nedition 1\nrun \"{shipped}\"\n{more}\n}}\n")
         };
         for (disguise, text) in [
-            (
-                "renamed",
-                runbook
-                    .text
-                    .replace(&format!("runbook {name} {{"), "runbook own {"),
-            ),
+            ("renamed", runbook.text.replace(&format!("runbook {name} {{"), "runbook own {")),
             ("wrapped", around("")),
             ("with a step", around(HARMLESS)),
         ] {
@@ -76,9 +60,7 @@ fn differences(operator: &Operator) -> String {
 
 /// The changes, and what metrics and manifests take from the plan.
 fn outcome(planned: Result<Plan, Failure>) -> String {
-    let Some(plan) = planned
-        .ok()
-        .filter(|plan| !plan.requires.iter().any(|guard| guard.refuses()))
+    let Some(plan) = planned.ok().filter(|plan| !plan.requires.iter().any(|guard| guard.refuses()))
     else {
         return "refused\n".to_owned();
     };

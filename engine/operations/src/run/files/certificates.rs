@@ -34,9 +34,7 @@ impl RunFiles<'_> {
         };
         let (found, layout) = (PathBuf::from(format!("{dir}{rest}")), Layout::new(dir));
         let stays_here = [layout.ca().key, layout.next_key(), layout.client().key];
-        let leaves_dir = Path::new(rest)
-            .components()
-            .any(|c| c == Component::ParentDir);
+        let leaves_dir = Path::new(rest).components().any(|c| c == Component::ParentDir);
         if self.is_adopted && (leaves_dir || usage.is_uploaded && stays_here.contains(&found)) {
             return Err(Failure::input(
                 format!(
@@ -59,22 +57,14 @@ impl RunFiles<'_> {
         if !is_shared || self.is_undone {
             return Ok(());
         }
-        let work = plan
-            .steps()
-            .flat_map(|step| step.work.iter().map(move |work| (step, work)));
+        let work = plan.steps().flat_map(|step| step.work.iter().map(move |work| (step, work)));
         for (step, work) in work {
             let progress = self.state.steps.get(&step.number);
             let progress = progress.map(|s| s.host(&work.host)).unwrap_or_default();
             let actions = work.actions.iter().enumerate();
             let changed = actions.filter(|(at, _)| progress.forward.impact(*at) == Impact::Certain);
             for undo in changed.flat_map(|(_, planned)| &planned.undo) {
-                let Action::ReinstateCertificates {
-                    dir,
-                    aside,
-                    files,
-                    existed,
-                } = undo
-                else {
+                let Action::ReinstateCertificates { dir, aside, files, existed } = undo else {
                     continue;
                 };
                 let is_here = |name: &String| match existed.contains(name) {

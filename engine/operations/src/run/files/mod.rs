@@ -57,9 +57,7 @@ impl RunFiles<'_> {
     /// Makes the plan name the files of this machine, and checks that the run can use them.
     pub async fn find_all(&self, plan: &mut Plan) -> Result<FetchedFiles, Failure> {
         if self.is_adopted {
-            plan.sources
-                .iter()
-                .try_for_each(|s| self.check_source(s, plan))?;
+            plan.sources.iter().try_for_each(|s| self.check_source(s, plan))?;
         }
         let uses = self.uses(plan);
         let (mut moves, mut fetched) = (BTreeMap::new(), FetchedFiles::default());
@@ -96,13 +94,7 @@ impl RunFiles<'_> {
         let name = SnapshotName::from(path);
         let is_on_host = is_read && name.on_host().is_some();
         if is_on_host && (!self.is_adopted || usage.sha256.is_some()) {
-            let Reconnection {
-                world,
-                inventory,
-                group,
-                connection,
-                ..
-            } = self.hosts;
+            let Reconnection { world, inventory, group, connection, .. } = self.hosts;
             // If that host or its file is gone, the run's uploads may still be there.
             let found = host_snapshots::fetch(
                 &name,
@@ -148,10 +140,7 @@ impl RunFiles<'_> {
                 return Ok(self.mend_held(path, usage, candidate).await);
             }
         }
-        let digest = usage
-            .sha256
-            .as_ref()
-            .map(|hex| format!(" with the SHA-256 {hex}"));
+        let digest = usage.sha256.as_ref().map(|hex| format!(" with the SHA-256 {hex}"));
         let place = match usage.is_snapshot {
             true => {
                 "copy the backup into this inventory's store and set `backup_identity` if it is encrypted, or copy the snapshot into the current directory"
@@ -174,10 +163,7 @@ impl RunFiles<'_> {
         let Some((manifest, held)) = held.as_ref().and_then(HeldBackup::manifest).zip(held) else {
             return copy;
         };
-        let planned = FileUse {
-            sha256: Some(manifest.sha256.clone()),
-            ..usage.clone()
-        };
+        let planned = FileUse { sha256: Some(manifest.sha256.clone()), ..usage.clone() };
         let is_mended = !self.is_adopted
             && held.write(Path::new(&copy), &manifest).is_ok()
             && self.has_content(path, &planned).await;
@@ -191,10 +177,7 @@ impl RunFiles<'_> {
             && let Some(backups) = self.backups()?
         {
             let here = if is_held(path, plan) {
-                RunBackup {
-                    store: backups.store().clone(),
-                    ..pending
-                }
+                RunBackup { store: backups.store().clone(), ..pending }
             } else {
                 backups.new_backup(&pending.run)?
             };
@@ -210,9 +193,7 @@ impl RunFiles<'_> {
             // The files of different hosts may differ only in their directories.
             name += &format!(".{:.8}", sha256(path.as_bytes()));
         }
-        let here = journal
-            .map_err(|e| Failure::journal(&e))?
-            .with_file_name(name);
+        let here = journal.map_err(|e| Failure::journal(&e))?.with_file_name(name);
         if usage.is_saved_later {
             self.context.inform(format!(
                 "{} is saved as {}",
@@ -224,12 +205,7 @@ impl RunFiles<'_> {
     }
 
     fn backups(&self) -> Result<Option<Backups>, Failure> {
-        let Reconnection {
-            sources,
-            inventory,
-            group,
-            ..
-        } = self.hosts;
+        let Reconnection { sources, inventory, group, .. } = self.hosts;
         let found = backups::of_group(
             sources,
             inventory,
@@ -247,29 +223,22 @@ impl RunFiles<'_> {
         }
         let mut candidates = Vec::new();
         if HeldBackup::find(Path::new(path), self.hosts.world.backup_keys()).is_some() {
-            let held = FileUse {
-                is_saved_later: true,
-                ..FileUse::default()
-            };
+            let held = FileUse { is_saved_later: true, ..FileUse::default() };
             candidates.extend(self.new_path(path, &held, plan).map(PathBuf::from));
         }
         let backups = usage.is_snapshot.then(|| self.backups().ok()?).flatten();
         let pending = RunBackup::parse(Path::new(path));
         let is_same = |backup: &runbook_backups::Backup| match &usage.sha256 {
             Some(sha256) => backup.manifest.sha256 == *sha256,
-            None => pending
-                .as_ref()
-                .is_some_and(|p| p.run == backup.manifest.run),
+            None => pending.as_ref().is_some_and(|p| p.run == backup.manifest.run),
         };
         let backups = backups.filter(|backups| {
             // The hosts have a held backup, too, so it's no use waiting for its store.
             !is_held(path, plan) || backups.promptly(Backups::list_recent).is_ok()
         });
         if let Some(backups) = backups {
-            let recent = backups
-                .list_recent()
-                .ok()
-                .filter(|recent| recent.backups.iter().any(is_same));
+            let recent =
+                backups.list_recent().ok().filter(|recent| recent.backups.iter().any(is_same));
             let listing = recent.or_else(|| backups.list().ok()).unwrap_or_default();
             let same = listing.backups.into_iter().filter(is_same);
             candidates.extend(same.map(|backup| backup.path));
@@ -297,11 +266,7 @@ impl RunFiles<'_> {
         }
         let cut = |original: &PathBuf| {
             let snapshot = &original.display().to_string();
-            EarlierRevision {
-                snapshot,
-                ..earlier
-            }
-            .to_string()
+            EarlierRevision { snapshot, ..earlier }.to_string()
         };
         originals.iter().map(cut).collect()
     }
@@ -320,29 +285,17 @@ impl RunFiles<'_> {
             }
         }
         let ends: Vec<_> = tails(Path::new(path)).collect();
-        let paths = roots
-            .iter()
-            .flat_map(|root| ends.iter().map(|end| root.join(end)));
+        let paths = roots.iter().flat_map(|root| ends.iter().map(|end| root.join(end)));
         let files = paths.filter(|path| path.is_dir() || path.ancestors().any(Path::is_file));
-        files
-            .filter_map(|path| std::path::absolute(path).ok())
-            .collect()
+        files.filter_map(|path| std::path::absolute(path).ok()).collect()
     }
 
     async fn has_content(&self, path: &str, usage: &FileUse) -> bool {
         let sha256 = usage.sha256.as_deref();
         match usage.is_snapshot {
-            true => self
-                .hosts
-                .world
-                .snapshot(&path.into(), sha256)
-                .await
-                .refused
-                .is_empty(),
+            true => self.hosts.world.snapshot(&path.into(), sha256).await.refused.is_empty(),
             false => sha256.is_some_and(|hex| {
-                LocalFiles::default()
-                    .digest(path)
-                    .is_ok_and(|d| d.sha256 == hex)
+                LocalFiles::default().digest(path).is_ok_and(|d| d.sha256 == hex)
             }),
         }
     }

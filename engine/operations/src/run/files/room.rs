@@ -18,9 +18,8 @@ impl RunFiles<'_> {
         for step in plan.steps().filter(|_| self.is_undone) {
             let deadline = Instant::now() + Duration::from_millis(step.timeout_ms);
             let work = step.work.iter();
-            let actions: Vec<_> = work
-                .flat_map(|work| undo_actions(plan, step, &work.host, self.state))
-                .collect();
+            let actions: Vec<_> =
+                work.flat_map(|work| undo_actions(plan, step, &work.host, self.state)).collect();
             for action in actions {
                 if let Action::RestoreKeys { restore, .. } = action
                     && restore.needs_backup()
@@ -28,11 +27,8 @@ impl RunFiles<'_> {
                         Box::pin(self.hosts.world.check_room_for_undo(&restore, deadline)).await
                 {
                     let why = format!("the old values can't be put back: {}", no_room.why);
-                    let help = format!(
-                        "{}{}. Nothing was changed",
-                        self.unlock_first(plan),
-                        no_room.help
-                    );
+                    let help =
+                        format!("{}{}. Nothing was changed", self.unlock_first(plan), no_room.help);
                     return Err(Failure::with_message(exit::REFUSED, why, help));
                 }
             }
@@ -43,10 +39,7 @@ impl RunFiles<'_> {
     fn unlock_first(&self, plan: &Plan) -> String {
         match self.state.locked.is_empty() {
             true => String::new(),
-            false => format!(
-                "release the run's lock with {}, then ",
-                UNLOCK.with(&plan.run)
-            ),
+            false => format!("release the run's lock with {}, then ", UNLOCK.with(&plan.run)),
         }
     }
 }

@@ -24,10 +24,7 @@ impl RunFiles<'_> {
         let name = escape(&source.name);
         let (texts, help) = match source.name.strip_prefix(EMBEDDED) {
             Some(shipped) => (
-                library::embedded_text(shipped)
-                    .map(str::to_owned)
-                    .into_iter()
-                    .collect(),
+                library::embedded_text(shipped).map(str::to_owned).into_iter().collect(),
                 format!(
                     "the journal names runbook {}, and this is {}. If that is a later release or an unreleased build, use it. Otherwise, find out who has changed the journal",
                     escape(&plan.tool),
@@ -50,11 +47,7 @@ impl RunFiles<'_> {
             [] => format!("the run was planned from `{name}`, which isn't on the control node"),
             _ => format!("the run was planned from another version of `{name}`"),
         };
-        Err(Failure::with_message(
-            exit::STALE,
-            message,
-            format!("{help}. Nothing was changed"),
-        ))
+        Err(Failure::with_message(exit::STALE, message, format!("{help}. Nothing was changed")))
     }
 }
 

@@ -38,12 +38,7 @@ impl RunFiles<'_> {
         let progress = self.state.steps.get(&step.number).map(|s| s.host(host));
         let is_passed =
             |item: &PlanItem| matches!(item, PlanItem::Step(s) if s.number == step.number);
-        let mut passed = self
-            .state
-            .plan
-            .iter()
-            .flat_map(|p| &p.items)
-            .take(self.state.cursor);
+        let mut passed = self.state.plan.iter().flat_map(|p| &p.items).take(self.state.cursor);
         !self.is_undone
             && step.skipped.is_none()
             && !passed.any(is_passed)
@@ -66,8 +61,7 @@ impl RunFiles<'_> {
         let requires = plan.requires.iter().filter(|_| self.state.steps.is_empty());
         let mut guards: Vec<_> = requires.collect();
         guards.extend(
-            self.repeated_steps()
-                .flat_map(|step| step.requires.iter().chain(&step.ensures)),
+            self.repeated_steps().flat_map(|step| step.requires.iter().chain(&step.ensures)),
         );
         for item in plan.items.iter().skip(self.state.cursor) {
             match item {
@@ -96,11 +90,7 @@ impl RunFiles<'_> {
             let may_be_undone = self.is_undone && progress.forward.may_have_changed();
             for (index, planned) in work.actions.iter().enumerate() {
                 let undo = planned.undo.iter().map(|undo| (undo, may_be_undone, false));
-                let forward = (
-                    &planned.action,
-                    is_pending && is_regular,
-                    progress.is_done(),
-                );
+                let forward = (&planned.action, is_pending && is_regular, progress.is_done());
                 for (action, is_needed, is_done) in undo.chain([forward]) {
                     let turn = ActionTurn {
                         host: &work.host,
@@ -133,10 +123,7 @@ impl ActionTurn<'_> {
     #[deny(clippy::wildcard_enum_match_arm)]
     fn add_uses(&self, resource: Resource<'_>, uses: &mut BTreeMap<String, FileUse>) {
         match resource {
-            Resource::File {
-                path,
-                state: FileState::Uploaded { source, sha256, .. },
-            } => {
+            Resource::File { path, state: FileState::Uploaded { source, sha256, .. } } => {
                 let usage = uses.entry(source.to_owned()).or_default();
                 usage.is_uploaded = true;
                 usage.is_needed |= self.is_needed;

@@ -28,10 +28,7 @@ pub(super) fn missing_value_refusal(
         | PlanItem::Confirm { .. }
         | PlanItem::Irreversible { .. } => Vec::new(),
     });
-    let mut binding = requires
-        .iter()
-        .chain(later)
-        .filter(|guard| guard.is_binding());
+    let mut binding = requires.iter().chain(later).filter(|guard| guard.is_binding());
     binding.find_map(|guard| {
         let help = "the plan reads this value, and the run doesn't read it again. Make it readable, and start again";
         Some(refusal(guard, guard.missing_value()?, help))

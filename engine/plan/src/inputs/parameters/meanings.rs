@@ -28,9 +28,8 @@ pub(crate) fn refusal(
     let earlier = all.take_while(|other| other.name.value != parameter.name.value);
     // The author of the outer runbook has chosen the name, and may mean any text by it.
     let is_own_text = |one: &Parameter| one.name.span.source == 0 && *one.ty.item() == Type::Text;
-    let first = earlier
-        .filter(|other| !is_own_text(other) && !is_own_text(parameter))
-        .find(|other| {
+    let first =
+        earlier.filter(|other| !is_own_text(other) && !is_own_text(parameter)).find(|other| {
             other.variable == parameter.variable
                 && is_set(other)
                 && !may_mean_same(&other.ty, &parameter.ty)
@@ -39,11 +38,7 @@ pub(crate) fn refusal(
     let describe = |parameter: &Parameter| {
         let (ty, doc) = (&parameter.ty, &parameter.doc);
         let place = request.checked.line_of(parameter.name.span);
-        let doc = if doc.is_empty() {
-            String::new()
-        } else {
-            format!(", \"{doc}\"")
-        };
+        let doc = if doc.is_empty() { String::new() } else { format!(", \"{doc}\"") };
         format!("a {ty} at {place}{doc}")
     };
     let second = &parameter.name.value;

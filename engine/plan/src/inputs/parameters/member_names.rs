@@ -18,12 +18,7 @@ use crate::value::Value;
 pub(super) fn replace(request: &Request<'_>, parameters: &mut Parameters) {
     let inventory = request.inventory;
     let group = hosts::in_group(inventory, "etcd").unwrap_or_default();
-    for parameter in request
-        .checked
-        .parameters()
-        .iter()
-        .filter(|p| p.takes_members)
-    {
+    for parameter in request.checked.parameters().iter().filter(|p| p.takes_members) {
         let name = &parameter.name.value;
         let mut resolve = |value: &Value| {
             let Value::Text(text) = value else {
@@ -60,10 +55,7 @@ impl Parameters {
     ) -> Result<BTreeMap<String, HostName>, SpannedError> {
         let mut found = BTreeMap::new();
         for parameter in request.checked.parameters() {
-            let open = self
-                .open_members
-                .iter()
-                .filter(|(name, _)| *name == parameter.name.value);
+            let open = self.open_members.iter().filter(|(name, _)| *name == parameter.name.value);
             for (_, text) in open {
                 let host = member_named(text, view);
                 let host = host.ok_or_else(|| unknown_member(request, parameter, text, view))?;

@@ -18,14 +18,8 @@ use crate::restore_once::disconnected;
 /// Like [`super::detect_drift`], without the sources. If there is no difference, the new plan can
 /// run instead of the saved one.
 pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan)) -> Vec<Drift> {
-    let mut out = diff_facts(
-        &without_unread(before.0, now.0),
-        &without_unread(now.0, before.0),
-    );
-    out.extend(diff_locations(
-        &changes(before.1),
-        &changes(&without_new_pacing(now.1, before.1)),
-    ));
+    let mut out = diff_facts(&without_unread(before.0, now.0), &without_unread(now.0, before.0));
+    out.extend(diff_locations(&changes(before.1), &changes(&without_new_pacing(now.1, before.1))));
     out.extend(diff_losses(before.1, now.1));
     let is_kept = |saved: &&PlannedGuard| {
         now.1.guards().any(|guard| {
@@ -43,10 +37,7 @@ pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan
                 && same_step(now.1, saved).is_some_and(|step| is_paced(now.1, step))
         })
     };
-    let binding = before
-        .1
-        .guards()
-        .filter(|guard| guard.is_binding() && !is_pacing(guard));
+    let binding = before.1.guards().filter(|guard| guard.is_binding() && !is_pacing(guard));
     out.extend(binding.filter(|guard| !is_kept(guard)).map(|guard| Drift {
         location: DriftLocation::Plan,
         resource: format!("guard {}", guard.text),
@@ -104,19 +95,14 @@ fn without_new_pacing(now: &Plan, before: &Plan) -> Plan {
 }
 
 fn same_step<'p>(plan: &'p Plan, step: &PlanStep) -> Option<&'p PlanStep> {
-    plan.all_steps()
-        .find(|other| other.number == step.number && other.title == step.title)
+    plan.all_steps().find(|other| other.number == step.number && other.title == step.title)
 }
 
 /// Hooks, cleanups and steps after a failure take turns without checks.
 fn is_paced(plan: &Plan, step: &PlanStep) -> bool {
     let is_urgent = step.role.is_beside_work() || plan.is_failure_step(step.number);
     step.pending_check().is_some()
-        || plan
-            .forecast
-            .side_effects
-            .iter()
-            .any(|effect| effect.step == step.number)
+        || plan.forecast.side_effects.iter().any(|effect| effect.step == step.number)
         || is_urgent && (step.work.len() == 1 || step.strategy == Strategy::Rolling { batch: 1 })
 }
 
@@ -140,10 +126,7 @@ fn with_digest(mut action: Action) -> Action {
         *content = FileContent::Text(digest);
     }
     // They don't say what a backup is for, either, and they store it at once.
-    if let Action::SaveSnapshot {
-        purpose, is_held, ..
-    } = &mut action
-    {
+    if let Action::SaveSnapshot { purpose, is_held, .. } = &mut action {
         *purpose = Default::default();
         *is_held = false;
     }
@@ -175,11 +158,7 @@ fn changes(plan: &Plan) -> BTreeMap<DriftLocation, Resources> {
             for (index, planned) in actions.enumerate() {
                 let name = format!("change {number}.{}", index + 1);
                 let location = DriftLocation::Host(work.host.clone());
-                add(
-                    location,
-                    name,
-                    flatten(&with_digest(disconnected(&planned.action))),
-                );
+                add(location, name, flatten(&with_digest(disconnected(&planned.action))));
                 is_counted = true;
             }
         }
@@ -189,10 +168,7 @@ fn changes(plan: &Plan) -> BTreeMap<DriftLocation, Resources> {
             properties.extend(prefixed("role", &step.role));
             properties.extend(prefixed("on unreachable", &step.on_unreachable));
             properties.extend(prefixed("earlier points of no return", &irreversible));
-            properties.extend(prefixed(
-                "after a failure",
-                &plan.is_failure_step(step.number),
-            ));
+            properties.extend(prefixed("after a failure", &plan.is_failure_step(step.number)));
             add(DriftLocation::Plan, format!("change {number}"), properties);
             number += 1;
         }

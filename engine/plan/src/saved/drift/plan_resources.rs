@@ -28,11 +28,7 @@ pub(super) fn plan_resources(plan: &Plan) -> BTreeMap<DriftLocation, Resources> 
         match item {
             PlanItem::Step(step) => all.add_step(step),
             PlanItem::Ensure(guard) => all.add_guard("ensure", guard),
-            other => all.add(
-                DriftLocation::Plan,
-                format!("item {}", index + 1),
-                flatten(other),
-            ),
+            other => all.add(DriftLocation::Plan, format!("item {}", index + 1), flatten(other)),
         }
     }
     for step in &plan.failure_steps {
@@ -57,11 +53,7 @@ impl PlanResources {
     }
 
     fn add_summary(&mut self, plan: &Plan) {
-        let done = if plan.converged.is_some() {
-            "yes"
-        } else {
-            "no"
-        };
+        let done = if plan.converged.is_some() { "yes" } else { "no" };
         let mut summary = Properties::from([
             ("tool".to_owned(), plan.tool.clone()),
             ("run".to_owned(), plan.run.clone()),
@@ -73,11 +65,7 @@ impl PlanResources {
         self.add(DriftLocation::Plan, "as a whole".to_owned(), summary);
         for parameter in &plan.parameters {
             let properties = Properties::from([("value".to_owned(), parameter.value.clone())]);
-            self.add(
-                DriftLocation::Plan,
-                format!("parameter {}", parameter.name),
-                properties,
-            );
+            self.add(DriftLocation::Plan, format!("parameter {}", parameter.name), properties);
         }
         for (name, hosts) in &plan.targets {
             let hosts: Vec<&str> = hosts.iter().map(|h| h.as_str()).collect();
@@ -85,11 +73,7 @@ impl PlanResources {
             self.add(DriftLocation::Plan, format!("target {name}"), properties);
         }
         for (host, spec) in &plan.members {
-            self.add(
-                DriftLocation::Host(host.clone()),
-                "inventory".to_owned(),
-                flatten(spec),
-            );
+            self.add(DriftLocation::Host(host.clone()), "inventory".to_owned(), flatten(spec));
         }
     }
 
@@ -105,11 +89,7 @@ impl PlanResources {
         properties.extend(prefixed("overridden", &guard.overridden));
         properties.extend(prefixed("within ms", &guard.within_ms));
         properties.extend(prefixed("only warns", &guard.warn_only));
-        self.add(
-            DriftLocation::Plan,
-            format!("{kind} {}", guard.text),
-            properties,
-        );
+        self.add(DriftLocation::Plan, format!("{kind} {}", guard.text), properties);
     }
 
     fn add_step(&mut self, step: &PlanStep) {
@@ -136,11 +116,7 @@ impl PlanResources {
         for work in &step.work {
             for planned in &work.actions {
                 let what = format!("{name}: {}", planned.summary);
-                self.add(
-                    DriftLocation::Host(work.host.clone()),
-                    what,
-                    action_properties(planned),
-                );
+                self.add(DriftLocation::Host(work.host.clone()), what, action_properties(planned));
             }
         }
     }
@@ -171,11 +147,7 @@ pub(super) fn flatten(value: &impl serde::Serialize) -> Properties {
 
 pub(super) fn prefixed(prefix: &str, value: &impl serde::Serialize) -> Properties {
     let mut out = Properties::new();
-    flatten_into(
-        prefix,
-        &serde_json::to_value(value).unwrap_or_default(),
-        &mut out,
-    );
+    flatten_into(prefix, &serde_json::to_value(value).unwrap_or_default(), &mut out);
     out
 }
 
@@ -195,9 +167,9 @@ fn flatten_into(path: &str, value: &Json, out: &mut Properties) {
         Json::Null => "not set".to_owned(),
         Json::String(text) => text.clone(),
         // Permission bits in octal.
-        Json::Number(bits) if path.ends_with("mode") => bits
-            .as_u64()
-            .map_or_else(|| bits.to_string(), |bits| format!("{bits:04o}")),
+        Json::Number(bits) if path.ends_with("mode") => {
+            bits.as_u64().map_or_else(|| bits.to_string(), |bits| format!("{bits:04o}"))
+        }
         other => other.to_string(),
     };
     let text = if text.len() > MAX_VALUE_LEN || text.contains('\n') {

@@ -22,10 +22,8 @@ const DAY_S: i64 = 24 * 60 * 60;
 /// Where the tool that installed a member may have put client certificates, and the one that the
 /// inventory names.
 fn next_to(spec: &MemberSpec) -> Vec<CertificateFiles> {
-    let server = CertificateFiles {
-        cert: spec.pki_file("server.crt"),
-        key: spec.pki_file("server.key"),
-    };
+    let server =
+        CertificateFiles { cert: spec.pki_file("server.crt"), key: spec.pki_file("server.key") };
     let named = spec.client_cert.clone().zip(spec.client_key.clone());
     let mut all = server.of_clients();
     all.extend(named.map(|(cert, key)| CertificateFiles { cert, key }));
@@ -158,11 +156,7 @@ impl Clients<'_> {
     /// Replaces a certificate of the old CA, unless an earlier step does.
     fn reissue(&self, files: &CertificateFiles) -> PlanResult<Work> {
         let call = &self.context.call;
-        let name = format!(
-            "{}{}",
-            call.host,
-            Path::new(&files.cert).with_extension("").display()
-        );
+        let name = format!("{}{}", call.host, Path::new(&files.cert).with_extension("").display());
         let name = name.replace('/', "_");
         let stored = Layout::new(self.dir).host_client(&name);
         let is_done = is_created(self.context, &stored.cert) || self.is_members(&files.cert);
@@ -213,12 +207,7 @@ impl Clients<'_> {
             ..CertificateRequest::default()
         };
         let dir = layout.dir().display().to_string();
-        let issuance = Issuance {
-            dir: &dir,
-            members: vec![request],
-            days: 0,
-            renew_s: None,
-        };
+        let issuance = Issuance { dir: &dir, members: vec![request], days: 0, renew_s: None };
         if !call.run.files.exists(&signed.cert.display().to_string()) {
             return refuse(
                 format!(

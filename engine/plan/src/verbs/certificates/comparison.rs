@@ -62,21 +62,15 @@ pub(crate) fn new_certificates(
 
 fn read(pem: &str) -> Option<Certificate> {
     let info = inspect(pem).ok()?;
-    Some(Certificate {
-        until_s: info.not_after,
-        names: info.sans,
-    })
+    Some(Certificate { until_s: info.not_after, names: info.sans })
 }
 
 /// The certificate that the run itself writes to this path on the control node.
 fn issued(plan: &Plan, spec: &MemberSpec, path: &str, run: &Request<'_>) -> Option<Certificate> {
     let (request, days) = plan.actions().find_map(|planned| match &planned.action {
-        Action::IssueCertificates {
-            members,
-            days,
-            makes,
-            ..
-        } if makes.iter().any(|made| made == path) => {
+        Action::IssueCertificates { members, days, makes, .. }
+            if makes.iter().any(|made| made == path) =>
+        {
             Some((members.iter().find(|one| one.name == spec.name)?, *days))
         }
         _ => None,

@@ -13,10 +13,7 @@ use crate::verbs::{VerbContext, secrets};
 const WHAT_BREAKS: &str = "clients that have the old CA or its certificates, such as API servers, can't connect until they get new ones";
 
 fn fingerprints(pem: &str) -> Vec<String> {
-    inspect_all(pem)
-        .into_iter()
-        .map(|ca| ca.fingerprint)
-        .collect()
+    inspect_all(pem).into_iter().map(|ca| ca.fingerprint).collect()
 }
 
 fn are_disjoint(own: &[String], others: &[String]) -> bool {
@@ -25,9 +22,7 @@ fn are_disjoint(own: &[String], others: &[String]) -> bool {
 
 /// Whether a member that is set up trusts some CA, but none with these fingerprints.
 pub(in crate::verbs) fn trusts_none(view: &View, spec: &MemberSpec, cas: &[String]) -> bool {
-    let is_set_up = view
-        .installation_on_host(&spec.host)
-        .is_some_and(|found| !found.is_blank());
+    let is_set_up = view.installation_on_host(&spec.host).is_some_and(|found| !found.is_blank());
     is_set_up
         && on_hosts::installed(view, spec, "ca.crt")
             .is_some_and(|pem| are_disjoint(&fingerprints(pem), cas))
@@ -43,12 +38,8 @@ pub(super) fn check_others_trust_ca(
         return Ok(());
     }
     let cas = fingerprints(&on_hosts::stored_ca(context.call.run.files, spec).unwrap_or_default());
-    let mut others = context
-        .call
-        .run
-        .members
-        .iter()
-        .filter(|m| !context.step_hosts.contains(&m.host));
+    let mut others =
+        context.call.run.members.iter().filter(|m| !context.step_hosts.contains(&m.host));
     match others.find(|member| trusts_none(context.observed, member, &cas)) {
         Some(member) => missing_ca(
             spec,
@@ -65,9 +56,7 @@ pub(super) fn check_no_ca_in_use(context: &VerbContext<'_>, spec: &MemberSpec) -
     let (view, now) = (context.observed, context.call.run.now);
     let trusts_one = |member: &&MemberSpec| {
         let is_member = view.cluster.status(&member.host).is_some()
-            || view
-                .data_dir(&member.host)
-                .is_some_and(|dir| dir.has_member);
+            || view.data_dir(&member.host).is_some_and(|dir| dir.has_member);
         let mut found = certificates([&member.host], view).into_iter();
         is_member && found.any(|found| found.kind == "CA" && found.not_after > now)
     };
@@ -97,11 +86,7 @@ fn missing_ca(spec: &MemberSpec, member: &MemberSpec, help: &'static str) -> Pla
 /// For a run that creates a CA, if the cluster has existed before.
 pub(super) fn new_ca_note(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<String> {
     let cas = match context.observed.snapshots.values().next() {
-        Some(found) => found
-            .source
-            .as_ref()
-            .map(|source| source.cas.clone())
-            .unwrap_or_default(),
+        Some(found) => found.source.as_ref().map(|source| source.cas.clone()).unwrap_or_default(),
         None => context.call.run.files.latest_backup().ok()??.cas,
     };
     let old = match cas.first() {
@@ -122,18 +107,12 @@ pub(crate) fn other_ca_warning(view: &View, afterwards: &View) -> Option<String>
     let cas = &found.source.as_ref()?.cas;
     let (old, spec) = (cas.first()?, view.specs.values().next()?);
     let layout = Layout::new(&spec.control_pki_dir);
-    if afterwards
-        .created_files
-        .contains(&layout.ca().cert.display().to_string())
-    {
+    if afterwards.created_files.contains(&layout.ca().cert.display().to_string()) {
         return None;
     }
     let differs = match layout.read_ca() {
         Some(pem) => are_disjoint(&fingerprints(&pem), cas),
-        None => view
-            .specs
-            .values()
-            .any(|member| trusts_none(view, member, cas)),
+        None => view.specs.values().any(|member| trusts_none(view, member, cas)),
     };
     let first = match secrets::saved(found).is_some_and(|saved| saved.files.contains_key("ca.key"))
     {

@@ -36,10 +36,7 @@ impl Lifetime {
         let days = days.ok_or_else(|| PlanErrorKind::Expression {
             why: "certificates must be valid for at least a day".to_owned(),
         })?;
-        Ok(Self {
-            days,
-            installed_days,
-        })
+        Ok(Self { days, installed_days })
     }
 
     /// For the reviewer, if the members' certificates were issued for longer than the default.
@@ -49,10 +46,7 @@ impl Lifetime {
         spec: &MemberSpec,
         has_new_ca: bool,
     ) -> Option<String> {
-        let Self {
-            days,
-            installed_days,
-        } = self;
+        let Self { days, installed_days } = self;
         let cas =
             inspect_all(&on_hosts::stored_ca(context.call.run.files, spec).unwrap_or_default());
         let end = match &cas[..] {

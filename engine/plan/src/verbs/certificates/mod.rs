@@ -61,8 +61,7 @@ impl CertificateUses {
 
 /// How to renew the certificates that etcd has made for itself. None if the member has none.
 pub(crate) fn self_signed_renewal(spec: &MemberSpec) -> Option<String> {
-    spec.self_signed("server.crt")
-        .or(spec.self_signed("peer.crt"))?;
+    spec.self_signed("server.crt").or(spec.self_signed("peer.crt"))?;
     Some(format!(
         "to renew them, delete {}/fixtures on one member at a time, and restart that member at once",
         spec.data_dir
@@ -130,18 +129,10 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let lifetime = lifetime::Lifetime::of(context)?;
     let mut notes = Vec::from_iter(lifetime.note(context, spec, has_new_ca));
-    let issuance = Issuance {
-        dir: &spec.control_pki_dir,
-        members,
-        days: lifetime.days,
-        renew_s,
-    };
+    let issuance = Issuance { dir: &spec.control_pki_dir, members, days: lifetime.days, renew_s };
     if has_new_ca {
         let action = issuance.with_new_ca(context, "reissue every certificate with the new CA")?;
-        return Ok(Work {
-            notes,
-            ..vec![action].into()
-        });
+        return Ok(Work { notes, ..vec![action].into() });
     }
     if context.view.has_restored_certificates {
         return Ok(vec![issuance.after_restored_secrets(context)?].into());
@@ -152,10 +143,7 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     let creates_ca = |change: &runbook_pki::CertificateChange| {
         change.certificate == CertificateId::Ca && change.action == CertificateAction::Create
     };
-    if planned
-        .iter()
-        .all(|change| matches!(change.action, CertificateAction::Keep { .. }))
-    {
+    if planned.iter().all(|change| matches!(change.action, CertificateAction::Keep { .. })) {
         notes.clear();
     } else {
         notes.extend(clock_notes(context));
@@ -168,10 +156,7 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         notes.push(CLIENTS_NOTE.to_owned());
     }
     notes.extend(own_client_note(&planned).filter(|_| renew_s.is_some()));
-    Ok(Work {
-        notes,
-        ..vec![issuance.into_draft(context, planned)].into()
-    })
+    Ok(Work { notes, ..vec![issuance.into_draft(context, planned)].into() })
 }
 
 /// A member refuses a certificate that isn't valid yet by its own clock.
@@ -250,17 +235,11 @@ impl Issuance<'_> {
             let path = certificate.pair(&Layout::new(self.dir)).cert;
             let is_renewed = self.renew_s.is_some() && certificate != CertificateId::Ca;
             let action = if run.files.exists(&path.display().to_string()) && !is_renewed {
-                CertificateAction::Keep {
-                    own: false,
-                    not_after: run.now,
-                }
+                CertificateAction::Keep { own: false, not_after: run.now }
             } else {
                 CertificateAction::Create
             };
-            runbook_pki::CertificateChange {
-                certificate,
-                action,
-            }
+            runbook_pki::CertificateChange { certificate, action }
         };
         let all = [CertificateId::Ca].into_iter().chain(leaves);
         Ok(all.map(change).collect())
@@ -276,9 +255,7 @@ impl Issuance<'_> {
             all if all.is_empty() => unchanged("all certificates exist"),
             all => changes(all.join(", ")),
         };
-        let replaced = issued
-            .iter()
-            .filter(|c| c.action != CertificateAction::Create);
+        let replaced = issued.iter().filter(|c| c.action != CertificateAction::Create);
         let replaced: Vec<_> = replaced.map(|c| c.certificate.clone()).collect();
         let issued: Vec<_> = issued.into_iter().map(|c| c.certificate).collect();
         self.action(context, change, &issued, &replaced)
@@ -296,10 +273,8 @@ impl Issuance<'_> {
 
     /// After `restore-secrets`. Which of the backup's certificates still fit shows only then.
     fn after_restored_secrets(self, context: &VerbContext<'_>) -> PlanResult<ActionDraft> {
-        let (all, layout) = (
-            self.read(context, runbook_pki::certificate_ids)?,
-            Layout::new(self.dir),
-        );
+        let (all, layout) =
+            (self.read(context, runbook_pki::certificate_ids)?, Layout::new(self.dir));
         let exists = |path: &Path| context.call.run.files.exists(&path.display().to_string());
         let is_there = |path: &Path| exists(path) || is_created(context, path);
         let mut paths = all.iter().map(|id| id.pair(&layout).cert);
@@ -308,11 +283,8 @@ impl Issuance<'_> {
         if let Some(path) = paths.find(|path| !is_there(path) && !can_sign) {
             return self.read(context, |_| Err(PkiError::NoCaKey { path }));
         }
-        let undone = Vec::from_iter(
-            all.iter()
-                .filter(|id| exists(&id.pair(&layout).cert))
-                .cloned(),
-        );
+        let undone =
+            Vec::from_iter(all.iter().filter(|id| exists(&id.pair(&layout).cert)).cloned());
         let change = changes("certificates that the backup lacks, or has for other addresses");
         Ok(self.action(context, change, &all, &undone))
     }
@@ -337,10 +309,7 @@ impl Issuance<'_> {
                 cluster: run.cluster.to_owned(),
                 days: self.days,
                 renew_s: self.renew_s,
-                makes: files(issued)
-                    .iter()
-                    .map(|p| p.display().to_string())
-                    .collect(),
+                makes: files(issued).iter().map(|p| p.display().to_string()).collect(),
                 dir: dir.to_owned(),
                 aside: backup_dir(dir, run.id),
                 members: self.members,
@@ -351,10 +320,7 @@ impl Issuance<'_> {
 
 /// Whether an earlier step creates a file on this machine.
 pub(super) fn is_created(context: &VerbContext<'_>, path: &Path) -> bool {
-    context
-        .view
-        .created_files
-        .contains(&path.display().to_string())
+    context.view.created_files.contains(&path.display().to_string())
 }
 
 /// Puts back the files that the run replaced.
@@ -364,9 +330,7 @@ pub(super) fn reinstate(context: &VerbContext<'_>, dir: &str, files: &[PathBuf])
     }
     let run = &context.call.run;
     let name = |path: &PathBuf| Some(path.strip_prefix(dir).ok()?.display().to_string());
-    let existed = files
-        .iter()
-        .filter(|path| run.files.exists(&path.display().to_string()));
+    let existed = files.iter().filter(|path| run.files.exists(&path.display().to_string()));
     vec![Action::ReinstateCertificates {
         dir: dir.to_owned(),
         aside: backup_dir(dir, run.id),
@@ -428,9 +392,7 @@ fn check_stored_peer_certificate(
     spec: &MemberSpec,
     files: &[PlannedUpload],
 ) -> PlanResult<()> {
-    let peer = files
-        .iter()
-        .find(|file| file.dest == spec.pki_file("peer.crt"));
+    let peer = files.iter().find(|file| file.dest == spec.pki_file("peer.crt"));
     let Some(peer) = peer.filter(|file| !is_created(context, Path::new(&file.source))) else {
         return Ok(());
     };

@@ -21,14 +21,8 @@ fn destinations(call: &VerbCall<'_>) -> PlanResult<[String; 3]> {
     let cert = call.required_text("dest")?;
     let key = Path::new(&cert).with_extension("key").display().to_string();
     let ca = format!("{}/etcd-ca.crt", paths::parent(&cert));
-    let all = [
-        call.known_text("ca")?.unwrap_or(ca),
-        call.known_text("key")?.unwrap_or(key),
-        cert,
-    ];
-    all.iter()
-        .rev()
-        .try_for_each(|path| paths::check_absolute(path))?;
+    let all = [call.known_text("ca")?.unwrap_or(ca), call.known_text("key")?.unwrap_or(key), cert];
+    all.iter().rev().try_for_each(|path| paths::check_absolute(path))?;
     if all[0] == all[1] || all[..2].contains(&all[2]) || Path::new(&all[2]).extension().is_none() {
         return refuse(
             "the certificate, its key and the CA need three files",
@@ -41,10 +35,7 @@ fn destinations(call: &VerbCall<'_>) -> PlanResult<[String; 3]> {
 pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let all = destinations(call)?;
     Ok(ProbeRequest {
-        dirs: all
-            .iter()
-            .map(|path| paths::parent(path).to_owned())
-            .collect(),
+        dirs: all.iter().map(|path| paths::parent(path).to_owned()).collect(),
         files: all.map(digest_only).into(),
         ..ProbeRequest::default()
     })
@@ -60,16 +51,11 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         dir: &dir,
         members: vec![CertificateRequest {
             name: name.clone(),
-            client_names: Some(CertificateNames {
-                common_name: Some(user),
-                sans: Vec::new(),
-            }),
+            client_names: Some(CertificateNames { common_name: Some(user), sans: Vec::new() }),
             ..CertificateRequest::default()
         }],
         days,
-        renew_s: call
-            .seconds("renew")
-            .or(Some((u64::from(days) * DAY_S / 3).min(30 * DAY_S))),
+        renew_s: call.seconds("renew").or(Some((u64::from(days) * DAY_S / 3).min(30 * DAY_S))),
     };
     let mut work = Work::from(vec![if is_created(context, &layout.ca().key) {
         let id = [CertificateId::HostClient(name)];
@@ -78,15 +64,9 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         let planned = issuance.plan(context)?;
         issuance.into_draft(context, planned)
     }]);
-    let is_new = !matches!(
-        work.actions[0].change,
-        runbook_model::plan::Change::None { .. }
-    );
-    let sources: [(PathBuf, bool); 3] = [
-        (layout.ca().cert, false),
-        (stored.key.clone(), is_new),
-        (stored.cert, is_new),
-    ];
+    let is_new = !matches!(work.actions[0].change, runbook_model::plan::Change::None { .. });
+    let sources: [(PathBuf, bool); 3] =
+        [(layout.ca().cert, false), (stored.key.clone(), is_new), (stored.cert, is_new)];
     for ((path, is_new), dest) in sources.into_iter().zip(destinations(call)?) {
         let (source, secret) = (path.display().to_string(), path == stored.key);
         let file = PlannedUpload {
@@ -115,12 +95,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
 fn pki_dir(context: &VerbContext<'_>) -> PlanResult<String> {
     let (run, scope) = (&context.call.run, &context.scope);
     let of_inventory = || {
-        scope
-            .inventory
-            .members_of(scope.member_group, scope.connection)
-            .ok()?
-            .into_iter()
-            .next()
+        scope.inventory.members_of(scope.member_group, scope.connection).ok()?.into_iter().next()
     };
     let Some(member) = run.members.first().cloned().or_else(of_inventory) else {
         return refuse(
@@ -137,10 +112,7 @@ fn pki_dir(context: &VerbContext<'_>) -> PlanResult<String> {
     };
     match [ca.cert, ca.key].into_iter().find(is_missing) {
         Some(path) => refuse(
-            format!(
-                "a client's certificate can't be issued without {}",
-                path.display()
-            ),
+            format!("a client's certificate can't be issued without {}", path.display()),
             "copy the cluster's ca.crt and ca.key there, or set `pki_dir`. If only your company can sign, `upload` its certificate instead",
         ),
         None => Ok(member.control_pki_dir),

@@ -16,9 +16,7 @@ use crate::verbs::{VerbContext, refuse};
 
 /// The text of `server.crt`, `peer.crt` or `ca.crt` on the member's host.
 pub(super) fn installed<'a>(view: &'a View, spec: &MemberSpec, name: &str) -> Option<&'a String> {
-    view.facts(&spec.host)?
-        .certificates
-        .get(&spec.pki_file(name))
+    view.facts(&spec.host)?.certificates.get(&spec.pki_file(name))
 }
 
 /// The names in `server.crt` or `peer.crt` on the member's host, unless runbook chose them.
@@ -32,17 +30,13 @@ pub(super) fn names(view: &View, spec: &MemberSpec, name: &str) -> Option<Certif
 
 /// Whether the member's host has another tool's certificate, or one with its names.
 pub(super) fn are_installed(view: &View, spec: &MemberSpec) -> bool {
-    names(view, spec, "server.crt")
-        .or_else(|| names(view, spec, "peer.crt"))
-        .is_some()
+    names(view, spec, "server.crt").or_else(|| names(view, spec, "peer.crt")).is_some()
 }
 
 /// The text of `ca.crt` on this machine, once the run has borrowed the CA's key, if it does.
 pub(super) fn stored_ca(files: &dyn Files, spec: &MemberSpec) -> Option<String> {
     let imported = || Some(files.borrowed_ca_key()?.ca_to_import()?.to_owned());
-    Layout::new(&spec.control_pki_dir)
-        .read_ca()
-        .or_else(imported)
+    Layout::new(&spec.control_pki_dir).read_ca().or_else(imported)
 }
 
 /// The first of the member's certificates that no CA on this machine issued.
@@ -66,12 +60,8 @@ pub(super) fn have_this_ca(context: &VerbContext<'_>, spec: &MemberSpec) -> bool
 pub(super) fn trusts_this_ca(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
     let parse = |pem: &String| runbook_pki::certificates(pem).ok();
     let theirs = installed(context.observed, spec, "ca.crt").and_then(parse);
-    let ours = stored_ca(context.call.run.files, spec)
-        .as_ref()
-        .and_then(parse);
-    theirs
-        .zip(ours)
-        .is_some_and(|(theirs, ours)| ours.iter().all(|ca| theirs.contains(ca)))
+    let ours = stored_ca(context.call.run.files, spec).as_ref().and_then(parse);
+    theirs.zip(ours).is_some_and(|(theirs, ours)| ours.iter().all(|ca| theirs.contains(ca)))
 }
 
 /// Refuses certificates that members wouldn't accept. `replaced` and `kept` are the members with
@@ -91,9 +81,7 @@ pub(super) fn check_ca<'a>(
         return Ok(());
     }
     let unknown = |spec: &&'a MemberSpec| Some((*spec, first_of_unknown_ca(context, spec)?));
-    let without_ca = kept
-        .first()
-        .filter(|spec| stored_ca(context.call.run.files, spec).is_none());
+    let without_ca = kept.first().filter(|spec| stored_ca(context.call.run.files, spec).is_none());
     // No one can use an expired CA any more, so a new one is allowed.
     let has_valid_ca = |spec: &&&MemberSpec| {
         let mut found = certificates([&spec.host], context.observed).into_iter();
@@ -101,9 +89,7 @@ pub(super) fn check_ca<'a>(
     };
     let found = replaced.iter().filter(has_valid_ca).find_map(unknown);
     let Some((spec, name)) = found.or(without_ca.map(|spec| (*spec, "server.crt"))) else {
-        return replaced
-            .iter()
-            .try_for_each(|spec| check_cipher_suites(context, spec));
+        return replaced.iter().try_for_each(|spec| check_cipher_suites(context, spec));
     };
     Err(PlanErrorKind::Pki {
         dir: spec.control_pki_dir.clone(),
@@ -129,9 +115,7 @@ pub(super) fn possible_ca_key(spec: &MemberSpec) -> Option<String> {
 /// The ways to get certificates from the CA of the tool that installed this member.
 fn missing_ca_help(context: &VerbContext<'_>, spec: &MemberSpec) -> String {
     let view = context.observed;
-    let tool = view
-        .installation_on_host(&spec.host)
-        .and_then(|found| found.tool());
+    let tool = view.installation_on_host(&spec.host).and_then(|found| found.tool());
     let on_host = context.call.run.members.iter().find_map(|member| {
         let (host, key) = (&member.host, possible_ca_key(member)?);
         let ca = member.pki_file("ca.crt");
@@ -163,14 +147,8 @@ fn missing_ca_help(context: &VerbContext<'_>, spec: &MemberSpec) -> String {
                 csr = CSR.with("--renew")
             );
         }
-        Some(_) => (
-            tool.map_or("let that tool renew it", Installer::renewal),
-            CSR.with("--renew"),
-        ),
-        None => (
-            tool.map_or("let that tool add the host", Installer::joining),
-            CSR.to_string(),
-        ),
+        Some(_) => (tool.map_or("let that tool renew it", Installer::renewal), CSR.with("--renew")),
+        None => (tool.map_or("let that tool add the host", Installer::joining), CSR.to_string()),
     };
     format!(
         "{copy}; or {by_tool}; or copy only the CA's certificate, and have the requests signed that {csr} writes"

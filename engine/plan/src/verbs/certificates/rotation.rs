@@ -25,10 +25,7 @@ use crate::verbs::{
 const KUBELET_CONFIG: &str = "/var/lib/kubelet/config.yaml";
 
 pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
-    Ok(ProbeRequest {
-        files: vec![with_content(KUBELET_CONFIG.to_owned())],
-        ..issue_needs(call)?
-    })
+    Ok(ProbeRequest { files: vec![with_content(KUBELET_CONFIG.to_owned())], ..issue_needs(call)? })
 }
 
 pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
@@ -36,9 +33,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = call.member()?;
     let members = certificate_requests(call.run.members, context.view);
     if members.is_empty() {
-        return Ok(Work::skipped(
-            "there is no CA: the members use plain HTTP".to_owned(),
-        ));
+        return Ok(Work::skipped("there is no CA: the members use plain HTTP".to_owned()));
     }
     if context.step_hosts.first() != Some(call.host) {
         return Ok(Work::default());
@@ -57,35 +52,22 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         installed = ca_to_import(context, spec);
     }
     let (what, mut replaced) = match to {
-        Rotation::Add => (
-            "add a CA",
-            vec![layout.ca().cert, layout.next_key(), layout.former_ca()],
-        ),
+        Rotation::Add => {
+            ("add a CA", vec![layout.ca().cert, layout.next_key(), layout.former_ca()])
+        }
         Rotation::Switch => ("switch to the new CA", vec![layout.ca().key]),
         Rotation::Drop => ("drop the old CA", Vec::new()),
     };
-    let issuance = Issuance {
-        dir,
-        members,
-        days: DEFAULT_DAYS,
-        renew_s: None,
-    };
-    let named = call
-        .known_text("from")?
-        .and_then(|dir| std::path::absolute(dir).ok());
-    let from = named.map(|dir| dir.display().to_string()).or_else(|| {
-        context
-            .view
-            .given_ca
-            .clone()
-            .filter(|_| to != Rotation::Add)
-    });
+    let issuance = Issuance { dir, members, days: DEFAULT_DAYS, renew_s: None };
+    let named = call.known_text("from")?.and_then(|dir| std::path::absolute(dir).ok());
+    let from = named
+        .map(|dir| dir.display().to_string())
+        .or_else(|| context.view.given_ca.clone().filter(|_| to != Rotation::Add));
     let change = match &from {
         Some(from) => given_change(context, &issuance, from, to, &mut replaced)?,
-        None if installed.is_some() => changes(format!(
-            "a new CA next to the one that `{}` trusts",
-            spec.host
-        )),
+        None if installed.is_some() => {
+            changes(format!("a new CA next to the one that `{}` trusts", spec.host))
+        }
         None => own_change(context, &issuance, to)?,
     };
     let undo = match change {
@@ -106,10 +88,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             aside: backup_dir(dir, call.run.id),
         },
     }];
-    Ok(Work {
-        notes,
-        ..actions.into()
-    })
+    Ok(Work { notes, ..actions.into() })
 }
 
 /// For a CA that the run creates.
@@ -148,10 +127,8 @@ fn given_change(
         Ok((given.pem(), given.replaced_files(pki)?))
     })?;
     let cas = inspect_all(&pem);
-    let names: Vec<_> = cas
-        .iter()
-        .map(|ca| format!("`{}` (SHA-256 {:.16})", ca.subject, ca.fingerprint))
-        .collect();
+    let names: Vec<_> =
+        cas.iter().map(|ca| format!("`{}` (SHA-256 {:.16})", ca.subject, ca.fingerprint)).collect();
     let names = names.join(" and ");
     let has_only_these = |spec| {
         installed(context.observed, spec, "ca.crt").is_some_and(|pem| inspect_all(pem) == cas)
@@ -167,11 +144,8 @@ fn given_change(
         Rotation::Add => format!("{names} is trusted, too"),
         Rotation::Switch => {
             *replaced = files.into_iter().map(|(file, _)| file).collect();
-            let copied = if replaced.len() == 1 {
-                "its key is"
-            } else {
-                "the signed certificates are"
-            };
+            let copied =
+                if replaced.len() == 1 { "its key is" } else { "the signed certificates are" };
             format!("{copied} copied from {from}")
         }
         Rotation::Drop => "the old CA is no longer trusted".to_owned(),
@@ -181,12 +155,7 @@ fn given_change(
 /// The directory with the certificates of the new CA, if the run can't issue them.
 pub(super) fn signed_elsewhere(context: &VerbContext<'_>) -> Option<Layout> {
     let layout = Layout::new(context.view.given_ca.as_ref()?);
-    (!context
-        .call
-        .run
-        .files
-        .exists(&layout.ca().key.display().to_string()))
-    .then_some(layout)
+    (!context.call.run.files.exists(&layout.ca().key.display().to_string())).then_some(layout)
 }
 
 /// Whether there are CAs, and runbook created none of them.
@@ -207,11 +176,7 @@ fn check_rotation(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Ve
     let ca =
         stored_ca(context.call.run.files, spec).or_else(|| ca_to_import(context, spec).cloned());
     let cas = inspect_all(&ca.unwrap_or_default());
-    let key = Layout::new(&spec.control_pki_dir)
-        .ca()
-        .key
-        .display()
-        .to_string();
+    let key = Layout::new(&spec.control_pki_dir).ca().key.display().to_string();
     let is_key_lost = !cas.is_empty() && !context.call.run.files.exists(&key);
     if !are_foreign(&cas) && is_key_lost {
         for member in context.call.run.members {
@@ -267,18 +232,12 @@ fn check_ca_file(
     let trusted = installed(context.observed, spec, "ca.crt").map(|pem| inspect_all(pem));
     if let Some(other) = trusted.iter().flatten().find(|ca| !cas.contains(ca)) {
         return refuse(
-            format!(
-                "`{host}` trusts `{}`, which isn't on the control node",
-                other.subject
-            ),
+            format!("`{host}` trusts `{}`, which isn't on the control node", other.subject),
             format!("copy its {path} to {}/ca.crt", spec.control_pki_dir),
         );
     }
     let replaced = CERTIFICATES.map(|name| spec.pki_file(name));
-    let settings = context
-        .observed
-        .member_process(host)
-        .map(|process| &process.settings);
+    let settings = context.observed.member_process(host).map(|process| &process.settings);
     for (flag, setting) in settings.into_iter().flat_map(|settings| settings.iter()) {
         let is_tls_file = flag.ends_with("ca-file") || flag.ends_with("cert-file");
         let is_left =
@@ -293,10 +252,7 @@ fn check_ca_file(
             );
         }
     }
-    let kubelet = context
-        .observed
-        .facts(host)
-        .and_then(|facts| facts.files.get(KUBELET_CONFIG));
+    let kubelet = context.observed.facts(host).and_then(|facts| facts.files.get(KUBELET_CONFIG));
     match kubelet.and_then(|file| file.content.as_ref()) {
         Some(config) if config.contains(&path) => refuse_shared(host, &path, "the kubelet"),
         _ => Ok(()),

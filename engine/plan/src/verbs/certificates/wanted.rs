@@ -22,9 +22,7 @@ use crate::{member, walk};
 /// One request for each member that needs certificates.
 pub fn certificate_requests(members: &[MemberSpec], view: &View) -> Vec<CertificateRequest> {
     let requests = members.iter().map(|spec| request(spec, members, view));
-    requests
-        .filter(|request| request.server || request.peer)
-        .collect()
+    requests.filter(|request| request.server || request.peer).collect()
 }
 
 /// Whether the member's host has certificates that another tool issued.
@@ -44,10 +42,7 @@ fn request(spec: &MemberSpec, members: &[MemberSpec], view: &View) -> Certificat
     if !uses.peer {
         for_clients.extend(missing_names(&for_clients, &std::mem::take(&mut for_peers)));
     }
-    let (ips, dns) = addresses
-        .iter()
-        .cloned()
-        .partition(|name| name.parse::<IpAddr>().is_ok());
+    let (ips, dns) = addresses.iter().cloned().partition(|name| name.parse::<IpAddr>().is_ok());
     let shared = |file| {
         shared_names(view, members, file).filter(|_| installed_names(view, spec, file).is_none())
     };
@@ -74,11 +69,7 @@ fn addresses(view: &View, spec: &MemberSpec) -> Vec<String> {
     let urls = member.iter().flat_map(|m| &m.peer_urls);
     let own = spec.peer_urls();
     let mut all = vec![spec.address.clone()];
-    for address in own
-        .iter()
-        .chain(urls)
-        .filter_map(|url| member::url_address(url))
-    {
+    for address in own.iter().chain(urls).filter_map(|url| member::url_address(url)) {
         if !all.contains(&address) {
             all.push(address);
         }
@@ -96,15 +87,10 @@ fn source_addresses(view: &View, spec: &MemberSpec) -> Vec<String> {
                     .is_some_and(|old| old.address != other.peer_address()))
     });
     let sources = peers.filter_map(|other| {
-        view.facts(&spec.host)?
-            .routes
-            .get(&other.peer_endpoint().to_string())?
-            .source
+        view.facts(&spec.host)?.routes.get(&other.peer_endpoint().to_string())?.source
     });
-    let mut all: Vec<_> = sources
-        .filter(|source| !source.is_loopback())
-        .map(|source| source.to_string())
-        .collect();
+    let mut all: Vec<_> =
+        sources.filter(|source| !source.is_loopback()).map(|source| source.to_string()).collect();
     all.sort();
     all.dedup();
     all
@@ -113,10 +99,8 @@ fn source_addresses(view: &View, spec: &MemberSpec) -> Vec<String> {
 /// Whether a member gets its first certificate for peers, on a host with several addresses or behind
 /// NAT. A gateway may leave the source address of a connection as it is.
 fn may_dial_from_elsewhere(view: &View, spec: &MemberSpec) -> bool {
-    let (Ok(own), Some(facts)) = (
-        spec.peer_address().parse::<IpAddr>(),
-        view.facts(&spec.host),
-    ) else {
+    let (Ok(own), Some(facts)) = (spec.peer_address().parse::<IpAddr>(), view.facts(&spec.host))
+    else {
         return false;
     };
     let is_other = |address: &IpAddr| {
@@ -131,11 +115,7 @@ fn may_dial_from_elsewhere(view: &View, spec: &MemberSpec) -> bool {
 /// What [`source_addresses`] has to know for first certificates.
 pub(crate) fn source_needs(view: &View) -> Needs {
     let mut needs = Needs::default();
-    for spec in view
-        .specs
-        .values()
-        .filter(|spec| may_dial_from_elsewhere(view, spec))
-    {
+    for spec in view.specs.values().filter(|spec| may_dial_from_elsewhere(view, spec)) {
         let peers = view.specs.values().filter(|other| other.host != spec.host);
         needs.hosts.entry(spec.host.clone()).or_default().routes =
             peers.map(MemberSpec::peer_endpoint).collect();
@@ -148,17 +128,11 @@ pub(crate) fn source_needs(view: &View) -> Needs {
 fn kept_addresses(view: &View, spec: &MemberSpec) -> Vec<String> {
     let has = |address: IpAddr| {
         !address.is_loopback()
-            && view
-                .facts(&spec.host)
-                .is_some_and(|facts| facts.addresses.contains(&address))
+            && view.facts(&spec.host).is_some_and(|facts| facts.addresses.contains(&address))
     };
     let names = installed_names(view, spec, "peer.crt")
         .filter(|_| on_hosts::names(view, spec, "peer.crt").is_none());
-    names
-        .into_iter()
-        .flatten()
-        .filter(|name| name.parse().is_ok_and(has))
-        .collect()
+    names.into_iter().flatten().filter(|name| name.parse().is_ok_and(has)).collect()
 }
 
 fn installed_names(view: &View, spec: &MemberSpec, file: &str) -> Option<Vec<String>> {
@@ -194,13 +168,9 @@ fn shared_names(view: &View, members: &[MemberSpec], file: &str) -> Option<Certi
     };
     let mut sans = all.first()?.1.sans.clone();
     sans.retain(|name| {
-        all.iter()
-            .all(|(spec, names)| names.sans.contains(name) && !is_own(spec, name))
+        all.iter().all(|(spec, names)| names.sans.contains(name) && !is_own(spec, name))
     });
-    (!sans.is_empty()).then_some(CertificateNames {
-        common_name: None,
-        sans,
-    })
+    (!sans.is_empty()).then_some(CertificateNames { common_name: None, sans })
 }
 
 /// The names that this run puts into use or that peers miss, and that the certificates on the member's
@@ -268,11 +238,7 @@ pub(super) fn are_only_on_host(context: &VerbContext<'_>, spec: &MemberSpec) -> 
     let replaces_lost_ca = !exists(&layout.ca().key) && is_there(&layout.next_key());
     replaces_lost_ca
         || on_hosts::are_installed(context.observed, spec)
-        || context
-            .observed
-            .cluster
-            .status(&spec.host)
-            .is_some_and(|status| status.has_other_ca)
+        || context.observed.cluster.status(&spec.host).is_some_and(|status| status.has_other_ca)
         || !SettingsOwner::of(spec).is_ours() && !is_missing(context, spec)
 }
 

@@ -34,10 +34,7 @@ pub(crate) fn new_cluster_token(cluster: &str, run: &str) -> String {
 
 pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let spec = call.member()?;
-    let others = spec
-        .settings_files
-        .iter()
-        .filter(|path| **path != spec.config);
+    let others = spec.settings_files.iter().filter(|path| **path != spec.config);
     let mut files: Vec<_> = others.cloned().map(with_content).collect();
     files.push(with_content(spec.config.clone()));
     if call.required_text("state")? == CONVERTED {
@@ -138,23 +135,17 @@ fn only_lists_members(context: &VerbContext<'_>, spec: &MemberSpec, work: &Work)
     }
     let [before, after] = [context.facts, &facts].map(|facts| next_settings(facts, spec));
     let flags = before.iter().chain(after.iter()).map(|(flag, _)| flag);
-    let changed: Vec<_> = flags
-        .filter(|flag| before.get(flag) != after.get(flag))
-        .collect();
+    let changed: Vec<_> = flags.filter(|flag| before.get(flag) != after.get(flag)).collect();
     !has_no_data(context, spec)
         && !changed.is_empty()
-        && changed
-            .iter()
-            .all(|flag| flag.starts_with("initial-cluster"))
+        && changed.iter().all(|flag| flag.starts_with("initial-cluster"))
 }
 
 /// Whoever deploys after a disaster probably wants the data back. Clients would write to the empty
 /// cluster, and its backups would replace the old ones.
 fn earlier_backups(context: &VerbContext<'_>) -> Option<Guard> {
     let harm = match context.call.run.files.latest_backup() {
-        Ok(latest) => Harm::EmptyCluster {
-            latest_backup: latest?.id,
-        },
+        Ok(latest) => Harm::EmptyCluster { latest_backup: latest?.id },
         Err(why) => Harm::UnreadBackups { why },
     };
     Some(Guard::Harmless { harm })
@@ -202,11 +193,7 @@ fn create_data_dir(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<Actio
 }
 
 pub(in crate::verbs) fn has_no_data(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
-    context
-        .facts
-        .data_dirs
-        .get(&spec.data_dir)
-        .is_some_and(|d| !d.exists || d.empty)
+    context.facts.data_dirs.get(&spec.data_dir).is_some_and(|d| !d.exists || d.empty)
 }
 
 /// Refuses unsafe values: a line break would add settings to an environment file, and the data
@@ -223,10 +210,8 @@ pub(crate) fn check_values(spec: &MemberSpec) -> PlanResult<()> {
         ("etcd_unit", &spec.unit),
         ("etcd_user", &spec.user),
     ];
-    let extra = spec
-        .extra
-        .iter()
-        .flat_map(|(name, value)| [("etcd_extra", name), (name.as_str(), value)]);
+    let extra =
+        spec.extra.iter().flat_map(|(name, value)| [("etcd_extra", name), (name.as_str(), value)]);
     for (what, value) in texts.into_iter().chain(extra) {
         if value.chars().any(char::is_control) {
             return Err(PlanErrorKind::UnsafeValue {
@@ -238,10 +223,7 @@ pub(crate) fn check_values(spec: &MemberSpec) -> PlanResult<()> {
             .into());
         }
     }
-    for path in [&spec.pki_dir, &spec.config]
-        .into_iter()
-        .chain(&spec.bin_dir)
-    {
+    for path in [&spec.pki_dir, &spec.config].into_iter().chain(&spec.bin_dir) {
         paths::check_absolute(path)?;
     }
     paths::check_data_dir(&spec.data_dir)

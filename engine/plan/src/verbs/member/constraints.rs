@@ -14,12 +14,7 @@ const ALLOWED_HOSTNAME: &str = "peer-cert-allowed-hostname";
 
 /// runbook's own files can't do what these settings do: they need a file that runbook doesn't have, or
 /// no certificates at all.
-const NOT_COPIED: [&str; 4] = [
-    "auto-tls",
-    "peer-auto-tls",
-    "client-crl-file",
-    "peer-crl-file",
-];
+const NOT_COPIED: [&str; 4] = ["auto-tls", "peer-auto-tls", "client-crl-file", "peer-crl-file"];
 
 /// The first member that has a setting turned on, with its settings.
 fn first_with<'a>(
@@ -28,9 +23,7 @@ fn first_with<'a>(
     flag: &str,
 ) -> Option<(&'a MemberSpec, &'a Settings)> {
     members.iter().find_map(|member| {
-        let settings = view
-            .installation_on_host(&member.host)?
-            .current_settings()?;
+        let settings = view.installation_on_host(&member.host)?.current_settings()?;
         settings.is_on(flag).then_some((member, settings))
     })
 }
@@ -40,9 +33,7 @@ fn place(view: &View, member: &MemberSpec, flag: &str) -> String {
     let installation = view.installation_on_host(&member.host);
     let settings = installation.map(|found| found.start_settings());
     let source = settings.as_ref().and_then(|settings| settings.source(flag));
-    let source = source
-        .map(|source| format!(" ({source})"))
-        .unwrap_or_default();
+    let source = source.map(|source| format!(" ({source})")).unwrap_or_default();
     format!("`{}` has `{flag}`{source}", member.host)
 }
 
@@ -55,13 +46,8 @@ pub(super) fn check_first_start(context: &VerbContext<'_>, spec: &MemberSpec) ->
         return check_like_others(context, spec);
     }
     let settings = context.installation(spec).start_settings();
-    let discovery = BOOTSTRAP_FLAGS
-        .iter()
-        .filter(|flag| flag.starts_with("discovery"));
-    match discovery
-        .chain(&["proxy"])
-        .find(|flag| settings.is_on(flag))
-    {
+    let discovery = BOOTSTRAP_FLAGS.iter().filter(|flag| flag.starts_with("discovery"));
+    match discovery.chain(&["proxy"]).find(|flag| settings.is_on(flag)) {
         Some(flag) => refuse(
             format!(
                 "{}, but a member without data can only join with the current member list",
@@ -96,18 +82,12 @@ fn check_like_others(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
             continue;
         };
         // etcd ignores `auto-tls` if it has a certificate.
-        let certificate = flag
-            .strip_suffix("auto-tls")
-            .map(|end| format!("{end}cert-file"));
+        let certificate = flag.strip_suffix("auto-tls").map(|end| format!("{end}cert-file"));
         let help = match certificate {
             Some(certificate) if settings.is_on(&certificate) => continue,
             Some(_)
                 if spec
-                    .self_signed(if flag == "auto-tls" {
-                        "server.crt"
-                    } else {
-                        "peer.crt"
-                    })
+                    .self_signed(if flag == "auto-tls" { "server.crt" } else { "peer.crt" })
                     .is_some() =>
             {
                 continue;
@@ -117,17 +97,13 @@ fn check_like_others(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
                 spec.host, other.host
             ),
             None if spec.extra.iter().any(|(name, _)| *name == variable) => continue,
-            None => format!(
-                "copy that list to `{}`, and set {variable} in its `etcd_extra`",
-                spec.host
-            ),
+            None => {
+                format!("copy that list to `{}`, and set {variable} in its `etcd_extra`", spec.host)
+            }
         };
         let place = place(context.at_start, other, flag);
         return refuse(
-            format!(
-                "{place}, which the new member on `{}` wouldn't get",
-                spec.host
-            ),
+            format!("{place}, which the new member on `{}` wouldn't get", spec.host),
             help,
         );
     }
@@ -138,15 +114,10 @@ fn check_like_others(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
 fn allowed(view: &View, members: &[MemberSpec], flag: &str) -> Vec<String> {
     let variable = variable_of(flag);
     let mut extra = members.iter().flat_map(|member| &member.extra);
-    let declared = extra
-        .find(|(name, _)| *name == variable)
-        .map(|(_, value)| value.as_str());
+    let declared = extra.find(|(name, _)| *name == variable).map(|(_, value)| value.as_str());
     let found = || first_with(view, members, flag)?.1.get(flag);
     let values = declared.or_else(found).unwrap_or_default().split(',');
-    values
-        .filter(|value| !value.is_empty())
-        .map(str::to_owned)
-        .collect()
+    values.filter(|value| !value.is_empty()).map(str::to_owned).collect()
 }
 
 /// The names that a new peer certificate needs besides the usual ones, so that members accept it.
@@ -162,9 +133,7 @@ pub(in crate::verbs) fn required_peer_names(
     };
     let names = CertificateNames {
         common_name: missing(ALLOWED_NAME, &[&spec.name]),
-        sans: missing(ALLOWED_HOSTNAME, &[&spec.address])
-            .into_iter()
-            .collect(),
+        sans: missing(ALLOWED_HOSTNAME, &[&spec.address]).into_iter().collect(),
     };
     (names != CertificateNames::default()).then_some(names)
 }
@@ -177,23 +146,17 @@ pub(in crate::verbs) fn check_peer_names(
 ) -> PlanResult<()> {
     let members = context.call.run.members;
     let common_name: Vec<_> = names.common_name.iter().cloned().collect();
-    for (flag, found) in [
-        (ALLOWED_NAME, &common_name),
-        (ALLOWED_HOSTNAME, &names.sans),
-    ] {
+    for (flag, found) in [(ALLOWED_NAME, &common_name), (ALLOWED_HOSTNAME, &names.sans)] {
         let allowed = allowed(context.at_start, members, flag);
         let matches = |name: &String| match name.strip_prefix("*.") {
-            Some(domain) => allowed
-                .iter()
-                .any(|a| a.split_once('.').is_some_and(|(_, rest)| rest == domain)),
+            Some(domain) => {
+                allowed.iter().any(|a| a.split_once('.').is_some_and(|(_, rest)| rest == domain))
+            }
             None => allowed.contains(name),
         };
         if !allowed.is_empty() && !found.iter().any(matches) {
             return refuse(
-                format!(
-                    "{path} isn't for {}, which `{flag}` demands",
-                    allowed.join(" or ")
-                ),
+                format!("{path} isn't for {}, which `{flag}` demands", allowed.join(" or ")),
                 "replace that certificate, or remove it and its key so that runbook issues one with an allowed name",
             );
         }

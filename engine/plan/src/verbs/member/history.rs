@@ -27,9 +27,7 @@ pub(super) fn default_retention(
     let has_it = |member: &MemberSpec| {
         let facts = context.view.facts(&member.host);
         let text = facts.and_then(|facts| facts.files.get(&member.config)?.content.as_deref());
-        text.and_then(|text| environment_file::get(text, FLAG))
-            .as_deref()
-            == Some(DEFAULT)
+        text.and_then(|text| environment_file::get(text, FLAG)).as_deref() == Some(DEFAULT)
     };
     let joins_others = has_no_data(context, spec) && context.call.run.members.iter().any(has_it);
     let gets_it = is_new_cluster || has_it(spec) || joins_others;

@@ -45,9 +45,7 @@ pub(super) fn not_copied(
         .filter(|(name, _)| environment_file::variables(text).all(|set| set.name != name))
         .map(|(name, _)| name)
         .collect();
-    names
-        .into_iter()
-        .reduce(|all, name| format!("{all}, {name}"))
+    names.into_iter().reduce(|all, name| format!("{all}, {name}"))
 }
 
 fn shared(context: &VerbContext<'_>, spec: &MemberSpec, from_own: bool) -> Vec<(String, String)> {
@@ -78,9 +76,9 @@ fn shared(context: &VerbContext<'_>, spec: &MemberSpec, from_own: bool) -> Vec<(
 fn value_for(spec: &MemberSpec, other: &MemberSpec, flag: &str, value: &str) -> Option<String> {
     let is_shared = match FlagClass::of(flag) {
         // A log file's directory and rotation are its host's. The new member logs to the journal.
-        _ if flag == "log-outputs" => !value
-            .split(',')
-            .any(|output| output.trim().starts_with('/')),
+        _ if flag == "log-outputs" => {
+            !value.split(',').any(|output| output.trim().starts_with('/'))
+        }
         FlagClass::Shared | FlagClass::Contents => true,
         // It gets certificates with these names, and uses the member list instead of discovery.
         FlagClass::Constraint => flag.contains("-allowed-"),
@@ -89,9 +87,7 @@ fn value_for(spec: &MemberSpec, other: &MemberSpec, flag: &str, value: &str) -> 
         }
         FlagClass::PerMember | FlagClass::Dangerous => false,
         // Paths and URLs are most likely the member's own.
-        FlagClass::Unknown => !["-file", "-dir", "-urls"]
-            .iter()
-            .any(|end| flag.ends_with(end)),
+        FlagClass::Unknown => !["-file", "-dir", "-urls"].iter().any(|end| flag.ends_with(end)),
     };
     (is_shared && !value.contains(&other.address)).then(|| value.to_owned())
 }
@@ -105,16 +101,9 @@ fn derived_urls(spec: &MemberSpec, other: &MemberSpec, urls: &str) -> Option<Str
     };
     let (old, new) = (host(other)?, host(spec)?);
     let is_usable = |url: &&str| {
-        [
-            new.as_str(),
-            "//0.0.0.0:",
-            "//127.0.0.1:",
-            "//localhost:",
-            "//[::]:",
-            "//[::1]:",
-        ]
-        .iter()
-        .any(|host| url.contains(host))
+        [new.as_str(), "//0.0.0.0:", "//127.0.0.1:", "//localhost:", "//[::]:", "//[::1]:"]
+            .iter()
+            .any(|host| url.contains(host))
     };
     let urls = urls.replace(&old, &new);
     let urls: Vec<_> = urls.split(',').filter(is_usable).collect();

@@ -15,17 +15,12 @@ use crate::verbs::{VerbContext, refuse};
 pub(in crate::verbs) fn check(context: &VerbContext<'_>) -> PlanResult<()> {
     let view = context.view;
     let members = context.call.run.members;
-    let networks: Vec<_> = members
-        .iter()
-        .filter_map(|spec| Some(&view.facts(&spec.host)?.addresses))
-        .collect();
+    let networks: Vec<_> =
+        members.iter().filter_map(|spec| Some(&view.facts(&spec.host)?.addresses)).collect();
     if networks.windows(2).all(|pair| pair[0] == pair[1]) {
         return Ok(());
     }
-    let mut unusable: Vec<_> = members
-        .iter()
-        .filter(|spec| is_unusable(spec, context))
-        .collect();
+    let mut unusable: Vec<_> = members.iter().filter(|spec| is_unusable(spec, context)).collect();
     // While a second etcd runs, no runbook can change the real cluster.
     unusable.sort_by_key(|spec| is_member(spec, view));
     let Some(spec) = unusable.first() else {
@@ -41,16 +36,10 @@ pub(in crate::verbs) fn check(context: &VerbContext<'_>) -> PlanResult<()> {
             spec.default_instance_help(),
         );
     }
-    let mut own = view
-        .facts(host)
-        .into_iter()
-        .flat_map(|facts| &facts.addresses);
+    let mut own = view.facts(host).into_iter().flat_map(|facts| &facts.addresses);
     let setting = if is_loopback(&spec.client_url()) {
         let address = own.find(|address| !address.is_loopback());
-        format!(
-            "etcd_address={}",
-            address.map_or("ADDRESS".to_owned(), ToString::to_string)
-        )
+        format!("etcd_address={}", address.map_or("ADDRESS".to_owned(), ToString::to_string))
     } else {
         format!("etcd_peer_address={}", spec.address)
     };
@@ -73,9 +62,8 @@ fn is_unusable(spec: &MemberSpec, context: &VerbContext<'_>) -> bool {
     }
     // A loopback URL that the inventory sets, or that a cluster already works with, has a tunnel.
     let url = spec.peer_url();
-    let was_found = ["etcd_address", "etcd_peer_address"]
-        .iter()
-        .any(|name| spec.found.contains(*name));
+    let was_found =
+        ["etcd_address", "etcd_peer_address"].iter().any(|name| spec.found.contains(*name));
     let listed = context.observed.member_list().unwrap_or_default();
     let has_worked =
         listed.len() > 1 && listed.iter().any(|member| member.peer_urls.contains(&url));
@@ -83,7 +71,5 @@ fn is_unusable(spec: &MemberSpec, context: &VerbContext<'_>) -> bool {
 }
 
 fn is_member(spec: &MemberSpec, view: &View) -> bool {
-    view.cluster
-        .status(&spec.host)
-        .is_some_and(|status| !view.cluster.is_default_instance(status))
+    view.cluster.status(&spec.host).is_some_and(|status| !view.cluster.is_default_instance(status))
 }

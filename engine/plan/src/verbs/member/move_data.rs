@@ -25,15 +25,9 @@ const FSTAB: &str = "/etc/fstab";
 
 fn destination(call: &VerbCall<'_>) -> PlanResult<String> {
     let dest = call.required_text("dest")?;
-    let dest = dest
-        .strip_suffix('/')
-        .filter(|dir| !dir.is_empty())
-        .unwrap_or(&dest);
+    let dest = dest.strip_suffix('/').filter(|dir| !dir.is_empty()).unwrap_or(&dest);
     paths::check_replaceable(dest)?;
-    if !dest
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || "/._-+@".contains(c))
-    {
+    if !dest.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+@".contains(c)) {
         return refuse(
             format!("`{dest}` would need quotation marks in etcd's settings"),
             "use letters, digits and `._-+@`",
@@ -45,11 +39,7 @@ fn destination(call: &VerbCall<'_>) -> PlanResult<String> {
 pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let (dest, mut request) = (destination(call)?, settings::needs(call.member()?));
     request.files.push(with_content(FSTAB.to_owned()));
-    Ok(ProbeRequest {
-        data_dirs: vec![dest.clone()],
-        disks: vec![dest],
-        ..request
-    })
+    Ok(ProbeRequest { data_dirs: vec![dest.clone()], disks: vec![dest], ..request })
 }
 
 pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
@@ -62,15 +52,8 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let (mut facts, mut work) = (context.facts.clone(), Work::default());
     // Each part is planned on the host as the earlier parts leave it.
     let mut then = |part: &dyn Fn(&VerbContext<'_>) -> PlanResult<Work>| {
-        part(&VerbContext {
-            facts: &facts,
-            finds_restart: &|| true,
-            ..*context
-        })
-        .map(|more| {
-            more.actions
-                .iter()
-                .for_each(|draft| effects::apply(&mut facts, &draft.action));
+        part(&VerbContext { facts: &facts, finds_restart: &|| true, ..*context }).map(|more| {
+            more.actions.iter().for_each(|draft| effects::apply(&mut facts, &draft.action));
             work.append(more);
         })
     };
@@ -142,23 +125,10 @@ fn set_state(
     starts_at_boot: bool,
 ) -> PlanResult<Work> {
     let spec = context.call.member()?;
-    let word = if starts_at_boot {
-        "enabled"
-    } else {
-        "disabled"
-    };
+    let word = if starts_at_boot { "enabled" } else { "disabled" };
     let arguments = &BTreeMap::from([("enabled", Value::Text(word.to_owned()))]);
-    let context = VerbContext {
-        call: VerbCall {
-            arguments,
-            ..context.call
-        },
-        ..*context
-    };
-    let service = Service {
-        name: spec.unit.clone(),
-        member: Some(spec),
-    };
+    let context = VerbContext { call: VerbCall { arguments, ..context.call }, ..*context };
+    let service = Service { name: spec.unit.clone(), member: Some(spec) };
     Ok(vec![runtime::change_state(&context, &service, state)?].into())
 }
 
@@ -181,36 +151,28 @@ fn copy(context: &VerbContext<'_>, from: &str, to: &str) -> ActionDraft {
 fn change_settings(context: &VerbContext<'_>, spec: &MemberSpec, to: &str) -> PlanResult<Work> {
     let Some(manifest) = runtime::watched_file(&context.installation(spec)) else {
         let next = next_settings(context.facts, spec);
-        let log = next
-            .get("wal-dir")
-            .and_then(|dir| dir.strip_prefix(&format!("{}/", spec.data_dir)));
+        let log =
+            next.get("wal-dir").and_then(|dir| dir.strip_prefix(&format!("{}/", spec.data_dir)));
         let mut edits = vec![("data-dir".to_owned(), Some(to.to_owned()))];
         edits.extend(log.map(|rest| ("wal-dir".to_owned(), Some(format!("{to}/{rest}")))));
         return settings::apply(context, spec, edits);
     };
-    let text = TheirFiles::of(context, spec)?
-        .texts
-        .remove(manifest)
-        .unwrap_or_default();
+    let text = TheirFiles::of(context, spec)?.texts.remove(manifest).unwrap_or_default();
     let file =
         SettingsFile::new(manifest, Format::Manifest, text).with_directory(&spec.data_dir, to);
     let checked = || {
         let settings = file.settings()?;
         let pod = StaticPod::read(&file)?;
-        pod.check_paths(&settings)
-            .map(|()| pod.on_host(&settings).data_dir("/"))
+        pod.check_paths(&settings).map(|()| pod.on_host(&settings).data_dir("/"))
     };
     if checked().map_err(|why| settings_error(context, why.to_string()))? != to {
         return Err(
-            settings_error(context, format!("{manifest} doesn't set `data-dir` itself")).into(),
+            settings_error(context, format!("{manifest} doesn't set `data-dir` itself")).into()
         );
     }
     let mut work = settings::edit(context, spec, vec![file])?;
     work.notes.extend(
-        context
-            .installation(spec)
-            .tool()
-            .map(|tool| tool.advice_for("data-dir").to_owned()),
+        context.installation(spec).tool().map(|tool| tool.advice_for("data-dir").to_owned()),
     );
     Ok(work)
 }
@@ -218,9 +180,7 @@ fn change_settings(context: &VerbContext<'_>, spec: &MemberSpec, to: &str) -> Pl
 fn notes(context: &VerbContext<'_>, spec: &MemberSpec, to: &str, bytes: u64) -> Vec<String> {
     let (facts, from, mut notes) = (context.facts, &spec.data_dir, Vec::new());
     if spec.is_declared("etcd_data_dir") {
-        notes.push(format!(
-            "afterwards, set `etcd_data_dir={to}` in the inventory"
-        ));
+        notes.push(format!("afterwards, set `etcd_data_dir={to}` in the inventory"));
     }
     if let [_, log] = spec.data_dirs().as_slice() {
         notes.push(format!("the WAL stays in {log}"));
@@ -228,19 +188,13 @@ fn notes(context: &VerbContext<'_>, spec: &MemberSpec, to: &str, bytes: u64) -> 
     let (Some(old), Some(new)) = (facts.disks.get(from), facts.disks.get(to)) else {
         return notes;
     };
-    let fstab = facts
-        .files
-        .get(FSTAB)
-        .and_then(|file| file.content.as_deref())
-        .unwrap_or_default();
+    let fstab = facts.files.get(FSTAB).and_then(|file| file.content.as_deref()).unwrap_or_default();
     let mut mounts = fstab
         .lines()
         .filter(|line| !line.starts_with('#'))
         .filter_map(|line| line.split_whitespace().nth(1));
     if old.mount == new.mount {
-        notes.push(format!(
-            "{to} is on the same file system as {from}: is the new disk mounted?"
-        ));
+        notes.push(format!("{to} is on the same file system as {from}: is the new disk mounted?"));
     } else if new.mount != "/" && !mounts.any(|mount| mount.trim_end_matches('/') == new.mount) {
         notes.push(format!(
             "{FSTAB} doesn't have {}: make sure that it is mounted at boot",

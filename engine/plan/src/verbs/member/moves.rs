@@ -18,17 +18,12 @@ use crate::verbs::{VerbContext, refuse};
 pub(in crate::verbs) fn old_peer_endpoint(spec: &MemberSpec, view: &View) -> Option<Endpoint> {
     let listed = listed_member(&spec.host, view)
         .filter(|listed| !listed.peer_urls.contains(&spec.peer_url()))?;
-    listed
-        .peer_endpoint()
-        .filter(|old| *old != spec.peer_endpoint())
+    listed.peer_endpoint().filter(|old| *old != spec.peer_endpoint())
 }
 
 /// All members' hosts try the new endpoints, also those whose members stay.
 pub(crate) fn needs_after(view: &View) -> Needs {
-    let moving = view
-        .specs
-        .values()
-        .filter(|spec| old_peer_endpoint(spec, view).is_some());
+    let moving = view.specs.values().filter(|spec| old_peer_endpoint(spec, view).is_some());
     let of_peers: Vec<_> = moving.map(MemberSpec::peer_endpoint).collect();
     let mut needs = Needs::default();
     for host in view.specs.keys() {
@@ -36,11 +31,8 @@ pub(crate) fn needs_after(view: &View) -> Needs {
         let tried =
             (view.specs.values()).filter(|spec| spec.may_move && tries_client_port(host, spec));
         endpoints.extend(tried.map(MemberSpec::client_endpoint));
-        let request = ProbeRequest {
-            routes: endpoints.clone(),
-            endpoints,
-            ..ProbeRequest::default()
-        };
+        let request =
+            ProbeRequest { routes: endpoints.clone(), endpoints, ..ProbeRequest::default() };
         needs.hosts.insert(host.clone(), request);
     }
     needs
@@ -80,15 +72,8 @@ pub(in crate::verbs) fn check(
 fn check_endpoints(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
     if let Some(old) = spec.before_move().filter(|_| spec.may_move) {
         let callers = context.member_hosts().into_iter();
-        let callers: Vec<_> = callers
-            .filter(|host| tries_client_port(host, spec))
-            .collect();
-        check_endpoint(
-            context,
-            &old.client_endpoint(),
-            &spec.client_endpoint(),
-            &callers,
-        )?;
+        let callers: Vec<_> = callers.filter(|host| tries_client_port(host, spec)).collect();
+        check_endpoint(context, &old.client_endpoint(), &spec.client_endpoint(), &callers)?;
     }
     if let Some(old) = old_peer_endpoint(spec, context.view) {
         let mut callers = context.member_hosts();
@@ -105,11 +90,8 @@ fn check_endpoint(
     callers: &[HostName],
 ) -> PlanResult<()> {
     let (host, view, name) = (context.call.host, context.observed, &new.address);
-    if let Some(Some(listener)) = context
-        .facts
-        .ports
-        .get(&new.port)
-        .filter(|_| old.port != new.port)
+    if let Some(Some(listener)) =
+        context.facts.ports.get(&new.port).filter(|_| old.port != new.port)
         && let Some(user) = other_use(context, listener, new)
     {
         return refuse(
@@ -117,22 +99,13 @@ fn check_endpoint(
             "choose another port, or free this one",
         );
     }
-    for (caller, facts) in callers
-        .iter()
-        .filter_map(|caller| Some((caller, view.facts(caller)?)))
-    {
+    for (caller, facts) in callers.iter().filter_map(|caller| Some((caller, view.facts(caller)?))) {
         let connect = facts.endpoints.get(&new.to_string());
-        let address = name
-            .parse()
-            .ok()
-            .or_else(|| facts.routes.get(&new.to_string())?.address);
+        let address = name.parse().ok().or_else(|| facts.routes.get(&new.to_string())?.address);
         let own = &context.facts.addresses;
         let is_foreign = |address: &IpAddr| {
-            let is_of_other = view
-                .hosts
-                .values()
-                .flatten()
-                .any(|other| other.addresses.contains(address));
+            let is_of_other =
+                view.hosts.values().flatten().any(|other| other.addresses.contains(address));
             // A translated address leads to the host, although the host doesn't have it.
             let may_be_translated = connect == Some(&Connect::Accepted) && !is_of_other;
             old.address != *name
@@ -174,12 +147,8 @@ fn check_endpoint(
 /// What would keep the member from listening there after its restart.
 fn other_use(context: &VerbContext<'_>, listener: &Listener, new: &Endpoint) -> Option<String> {
     let urls_on_port = |process: &EtcdProcess, flags: &[&str]| -> Vec<EndpointUrl> {
-        let urls = flags
-            .iter()
-            .flat_map(|flag| process.settings.value(flag).split(','));
-        urls.filter_map(EndpointUrl::parse)
-            .filter(|url| url.port == new.port)
-            .collect()
+        let urls = flags.iter().flat_map(|flag| process.settings.value(flag).split(','));
+        urls.filter_map(EndpointUrl::parse).filter(|url| url.port == new.port).collect()
     };
     let moved = ["listen-client-urls", "listen-peer-urls"];
     let kept = ["listen-metrics-urls", "listen-client-http-urls"];
@@ -198,9 +167,8 @@ fn other_use(context: &VerbContext<'_>, listener: &Listener, new: &Endpoint) -> 
         })
     };
     let others = context.facts.etcd_processes.iter();
-    let urls: Vec<_> = others
-        .flat_map(|other| urls_on_port(other, &[moved, kept].concat()))
-        .collect();
+    let urls: Vec<_> =
+        others.flat_map(|other| urls_on_port(other, &[moved, kept].concat())).collect();
     if !urls.is_empty() && urls.iter().all(is_elsewhere) {
         return None;
     }
@@ -213,10 +181,7 @@ pub(super) fn unmoved(context: &VerbContext<'_>) -> Option<MemberSpec> {
 }
 
 pub(super) fn client_move(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<ClientMove> {
-    let from = spec
-        .runs_at
-        .clone()
-        .filter(|_| unmoved(context).is_none())?;
+    let from = spec.runs_at.clone().filter(|_| unmoved(context).is_none())?;
     let to = spec.client_endpoint();
     Some(ClientMove {
         listen_address: spec
@@ -232,12 +197,7 @@ pub(super) fn client_move(context: &VerbContext<'_>, spec: &MemberSpec) -> Optio
 
 /// The host's address behind a name. On the host itself, its name may resolve to a loopback address.
 fn own_address(context: &VerbContext<'_>, name: &str) -> Option<IpAddr> {
-    let routes = context
-        .observed
-        .hosts
-        .values()
-        .flatten()
-        .flat_map(|facts| &facts.routes);
+    let routes = context.observed.hosts.values().flatten().flat_map(|facts| &facts.routes);
     let mut resolved = routes
         .filter(|(endpoint, _)| endpoint.starts_with(&format!("{name}:")))
         .filter_map(|(_, route)| route.address);

@@ -33,16 +33,12 @@ pub(super) fn write(context: &VerbContext<'_>, spec: &MemberSpec, state: &str) -
         && let Some(members) = cluster::initial_cluster(context)
     {
         let members = Json::from(members);
-        template_context
-            .values
-            .insert("initial_cluster".to_owned(), members);
+        template_context.values.insert("initial_cluster".to_owned(), members);
     }
     let peers = peers::settings(context, spec, state)?;
     if let Some(Json::Object(fields)) = template_context.values.get_mut("member") {
         fields.extend(
-            moves::unmoved(context)
-                .iter()
-                .flat_map(|old| member::fields(old, Some(context.facts))),
+            moves::unmoved(context).iter().flat_map(|old| member::fields(old, Some(context.facts))),
         );
         fields.insert("peer_url".to_owned(), Json::from(peers.url.as_str()));
         fields.insert("listen_peer_urls".to_owned(), Json::from(peers.listen));
@@ -50,20 +46,13 @@ pub(super) fn write(context: &VerbContext<'_>, spec: &MemberSpec, state: &str) -
         let extra = extra_settings(context, spec, state, template::is_built_in(text));
         if spec.quota_bytes.is_none() && !extra.iter().any(|(name, _)| *name == variable_of(QUOTA))
         {
-            fields.insert(
-                "quota_bytes".to_owned(),
-                Json::from(found_quota(context, spec)),
-            );
+            fields.insert("quota_bytes".to_owned(), Json::from(found_quota(context, spec)));
         }
         let extra = serde_json::to_value(extra);
         fields.insert("extra".to_owned(), extra.unwrap_or_default());
     }
-    template_context
-        .values
-        .insert("state".to_owned(), Json::from(state));
-    template_context
-        .values
-        .insert("token".to_owned(), Json::from(token));
+    template_context.values.insert("state".to_owned(), Json::from(state));
+    template_context.values.insert("token".to_owned(), Json::from(token));
 
     let content = template::render(CONFIG_TEMPLATE, text, call.host.as_str(), &template_context)?;
     let content = with_auto_tls(context, spec, content)?;
@@ -84,9 +73,7 @@ pub(super) fn write(context: &VerbContext<'_>, spec: &MemberSpec, state: &str) -
     }
     let note = restart_note(context, spec, &written.actions, &content);
     written.notes.extend(note);
-    written
-        .notes
-        .extend(inherited::note(context, spec, &content));
+    written.notes.extend(inherited::note(context, spec, &content));
     Ok(written)
 }
 
@@ -96,17 +83,10 @@ fn with_auto_tls(context: &VerbContext<'_>, spec: &MemberSpec, text: String) -> 
     let error = |why: SettingsError| settings::settings_error(context, why.to_string());
     for (name, prefix) in [("server.crt", ""), ("peer.crt", "peer-")] {
         if spec.self_signed(name).is_some() {
-            for flag in [
-                "client-cert-auth",
-                "trusted-ca-file",
-                "cert-file",
-                "key-file",
-            ] {
+            for flag in ["client-cert-auth", "trusted-ca-file", "cert-file", "key-file"] {
                 file = file.remove(&format!("{prefix}{flag}")).map_err(error)?;
             }
-            file = file
-                .set(&format!("{prefix}auto-tls"), "true")
-                .map_err(error)?;
+            file = file.set(&format!("{prefix}auto-tls"), "true").map_err(error)?;
         }
     }
     Ok(file.text)
@@ -185,10 +165,8 @@ fn check_startable(
         return Ok(());
     }
     let user = member::owner(spec, Some(context.facts));
-    let error = |what: String| PlanErrorKind::WouldNotStart {
-        host: context.call.host.to_string(),
-        what,
-    };
+    let error =
+        |what: String| PlanErrorKind::WouldNotStart { host: context.call.host.to_string(), what };
     if context.facts.users.get(user) == Some(&false)
         && runtime::needs_account(&context.installation(spec))
     {
@@ -222,9 +200,7 @@ fn found_quota(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<u64> {
         let members = context.call.run.members.iter();
         let running = members.filter_map(|other| context.at_start.member_process(&other.host));
         let settings = running.map(|process| &process.settings).chain([&own]);
-        return settings
-            .filter_map(|found| found.get(QUOTA)?.parse().ok())
-            .max();
+        return settings.filter_map(|found| found.get(QUOTA)?.parse().ok()).max();
     }
     own.get(QUOTA)?.parse().ok()
 }
@@ -242,24 +218,16 @@ fn extra_settings(
     // In a user's own template, any line could be the template's.
     let kept = is_built_in.then(|| kept_settings(context, spec));
     for (name, value) in
-        kept.into_iter()
-            .flatten()
-            .chain(inherited::settings(context, spec, is_built_in))
+        kept.into_iter().flatten().chain(inherited::settings(context, spec, is_built_in))
     {
         if !extra.iter().any(|(known, _)| *known == name) {
             extra.push((name, value));
         }
     }
-    let own = extra
-        .iter()
-        .map(|(name, value)| (name.as_str(), value.as_str()));
+    let own = extra.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let has_own = spelling::has_corruption_check(&Settings::from_variables(own, ""));
     let is_on = |member: &MemberSpec| {
-        let file = context
-            .view
-            .facts(&member.host)?
-            .files
-            .get(&member.config)?;
+        let file = context.view.facts(&member.host)?.files.get(&member.config)?;
         let settings = Settings::from_environment_file(file.content.as_deref()?, "");
         Some(spelling::has_corruption_check(&settings))
     };
@@ -269,20 +237,12 @@ fn extra_settings(
     let changes_version =
         runs.is_some() && runs.map(Version::series) != version.map(Version::series);
     let is_blank = |m: &MemberSpec| {
-        context
-            .observed
-            .installation_on_host(&m.host)
-            .is_none_or(|found| found.is_blank())
+        context.observed.installation_on_host(&m.host).is_none_or(|found| found.is_blank())
     };
     let is_new_cluster =
         state == "new" || context.call.run.checked.restores_data() && members.clone().all(is_blank);
     if is_built_in {
-        extra.extend(history::default_retention(
-            context,
-            spec,
-            &extra,
-            is_new_cluster,
-        ));
+        extra.extend(history::default_retention(context, spec, &extra, is_new_cluster));
     }
     let gets_on = is_new_cluster || changes_version;
     if !has_own && (gets_on || members.any(|member| is_on(member) == Some(true))) {
@@ -333,14 +293,8 @@ fn restart_note(
     actions: &[ActionDraft],
     content: &str,
 ) -> Option<String> {
-    let running = context
-        .facts
-        .services
-        .get(&spec.unit)
-        .is_some_and(|s| s.is_running());
-    let changes = actions
-        .iter()
-        .any(|d| matches!(d.change, Change::Changes { .. }));
+    let running = context.facts.services.get(&spec.unit).is_some_and(|s| s.is_running());
+    let changes = actions.iter().any(|d| matches!(d.change, Change::Changes { .. }));
     let old = context.facts.files.get(&spec.config)?;
     if !running || context.restarts() || !changes || old.kind != FileKind::File {
         return None;

@@ -37,11 +37,7 @@ struct PeerUrl {
 impl PeerUrl {
     fn parse(spec: &MemberSpec, facts: &HostFacts, url: &str) -> Option<Self> {
         let (listen, scheme) = member::listen_url_for(spec, facts, url)?;
-        Some(Self {
-            url: url.to_owned(),
-            listen,
-            scheme,
-        })
+        Some(Self { url: url.to_owned(), listen, scheme })
     }
 }
 
@@ -55,11 +51,7 @@ pub(in crate::verbs) fn settings(
     let found = listed_member(&spec.host, context.view).filter(|_| state == "existing");
     let listed = found
         .filter(|m| !m.peer_urls.contains(&spec.peer_url()))
-        .and_then(|m| {
-            m.peer_urls
-                .iter()
-                .find_map(|url| PeerUrl::parse(spec, context.facts, url))
-        });
+        .and_then(|m| m.peer_urls.iter().find_map(|url| PeerUrl::parse(spec, context.facts, url)));
     let keeps_listed_url = listed.is_some();
     let peer = listed.unwrap_or_else(|| {
         let url = spec.peer_url();
@@ -84,17 +76,10 @@ pub(in crate::verbs) fn settings(
             "`{}` would be reached over https, but has no peer certificate yet: set `etcd_peer_scheme=http` until it has one",
             spec.name
         );
-        let update = Offer::Job(Job::MemberUpdate {
-            members: Vec::new(),
-        });
+        let update = Offer::Job(Job::MemberUpdate { members: Vec::new() });
         return Err(SpannedError::from(PlanErrorKind::Expression { why }).offering(update));
     }
-    Ok(PeerSettings {
-        url: peer.url,
-        listen: peer.listen,
-        tls,
-        keeps_listed_url,
-    })
+    Ok(PeerSettings { url: peer.url, listen: peer.listen, tls, keeps_listed_url })
 }
 
 /// Whether a member has run without a peer certificate so far, and doesn't get one in this run. It
@@ -108,9 +93,7 @@ fn lacks_certificate(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
 
 /// Whether these settings let a member speak TLS to its peers.
 pub(super) fn has_peer_tls(settings: &Settings) -> bool {
-    [PEER_CA, "peer-cert-file", "peer-auto-tls"]
-        .iter()
-        .any(|flag| settings.is_on(flag))
+    [PEER_CA, "peer-cert-file", "peer-auto-tls"].iter().any(|flag| settings.is_on(flag))
 }
 
 fn listed_urls<'a>(context: &VerbContext<'a>) -> impl Iterator<Item = &'a String> {
@@ -130,9 +113,7 @@ fn all_listed_over_tls(context: &VerbContext<'_>) -> bool {
 /// The text of the environment file, as it will be when this verb runs.
 fn current_config<'a>(context: &VerbContext<'a>, spec: &MemberSpec) -> Option<&'a str> {
     let file = context.facts.files.get(&spec.config)?;
-    file.content
-        .as_deref()
-        .filter(|_| file.kind == FileKind::File)
+    file.content.as_deref().filter(|_| file.kind == FileKind::File)
 }
 
 fn names_peer_ca(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
@@ -174,17 +155,10 @@ pub(in crate::verbs) fn trust(context: &VerbContext<'_>) -> PlanResult<Work> {
     if !names_peer_ca(context, spec) {
         for (flag, value) in tls_settings(spec) {
             let edited = file.set(flag, &value);
-            file = edited.map_err(|error| PlanErrorKind::Expression {
-                why: error.to_string(),
-            })?;
+            file = edited.map_err(|error| PlanErrorKind::Expression { why: error.to_string() })?;
         }
     }
-    write_file(
-        context,
-        &spec.config,
-        file.text.into(),
-        host_files::root_access(0o644),
-    )
+    write_file(context, &spec.config, file.text.into(), host_files::root_access(0o644))
 }
 
 pub(in crate::verbs) fn tls_settings(spec: &MemberSpec) -> [(&'static str, String); 4] {

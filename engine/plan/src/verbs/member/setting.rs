@@ -36,11 +36,7 @@ fn arguments(call: &VerbCall<'_>) -> PlanResult<(String, Option<String>)> {
         Some(Value::Duration(ms)) if *ms >= 86_400_000 => Some(format!("{}s", ms / 1000)),
         _ => call.known_text("value")?,
     };
-    let (name, value) = match (
-        name.split_once('='),
-        value,
-        call.arguments.contains_key("state"),
-    ) {
+    let (name, value) = match (name.split_once('='), value, call.arguments.contains_key("state")) {
         (Some((name, value)), None, false) if !value.is_empty() => (name, Some(value.to_owned())),
         (None, Some(value), false) if !value.is_empty() => (name.as_str(), Some(value)),
         (None, None, true) => (name.as_str(), None),
@@ -116,11 +112,7 @@ fn job_for(flag: &str, value: Option<&str>) -> Option<Job> {
 }
 
 pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
-    if !call
-        .arguments
-        .values()
-        .any(|value| matches!(value, Value::Unknown(_)))
-    {
+    if !call.arguments.values().any(|value| matches!(value, Value::Unknown(_))) {
         arguments(call)?;
     }
     Ok(match is_of_api_server(call) {
@@ -136,13 +128,9 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         false => of_member(context, &flag, value.as_deref())?,
     };
     if !context.restarts()
-        && work
-            .actions
-            .iter()
-            .any(|draft| matches!(draft.change, Change::Changes { .. }))
+        && work.actions.iter().any(|draft| matches!(draft.change, Change::Changes { .. }))
     {
-        work.notes
-            .push(format!("`{flag}` takes effect at the next start"));
+        work.notes.push(format!("`{flag}` takes effect at the next start"));
     }
     Ok(work)
 }
@@ -176,17 +164,13 @@ fn spelled(
     for (name, mut value) in spelling::spell(flag, value, version) {
         if !flags::has(version, &name) {
             return refuse(
-                format!(
-                    "etcd {version} on `{}` has no setting `{flag}`",
-                    context.call.host
-                ),
+                format!("etcd {version} on `{}` has no setting `{flag}`", context.call.host),
                 "`etcd --help` there lists its settings",
             );
         }
         if name == GATES && flag != GATES {
-            let others = next
-                .list(GATES)
-                .filter(|gate| gate.split('=').next() != value.split('=').next());
+            let others =
+                next.list(GATES).filter(|gate| gate.split('=').next() != value.split('=').next());
             value = Vec::from_iter(others.chain([value.as_str()])).join(",");
         }
         // etcd doesn't start with both names of a setting.
@@ -203,20 +187,13 @@ fn check_serving(
     flag: &str,
     value: Option<&str>,
 ) -> PlanResult<()> {
-    let mut urls = value
-        .unwrap_or_default()
-        .split(',')
-        .filter_map(EndpointUrl::parse);
+    let mut urls = value.unwrap_or_default().split(',').filter_map(EndpointUrl::parse);
     let is_own = |url: EndpointUrl| {
         url.port == spec.client_port && url.scheme == Some(spec.scheme.to_string())
     };
     if flag == "listen-client-urls" && !urls.any(is_own) {
         return refuse(
-            format!(
-                "`{}` would no longer respond at {}",
-                spec.name,
-                spec.client_url()
-            ),
+            format!("`{}` would no longer respond at {}", spec.name, spec.client_url()),
             "keep that URL in the list; `enable-tls.etcdrb` changes the scheme",
         );
     }
@@ -253,10 +230,7 @@ fn check_quota(
         let help = "choose a larger quota, or defragment first";
         return refuse_with_offer(why, help, Offer::Job(Job::Maintain));
     }
-    refuse(
-        why,
-        "choose a larger quota, or first delete keys, compact and defragment",
-    )
+    refuse(why, "choose a larger quota, or first delete keys, compact and defragment")
 }
 
 /// Says so if the next `configure member` would take the change back.
@@ -266,15 +240,9 @@ fn inventory_note(
     flag: &str,
     value: Option<String>,
 ) -> Option<String> {
-    let (variable, is_ours) = (
-        variable_of(flag),
-        context.installation(spec).settings.is_ours(),
-    );
-    let extra = spec
-        .extra
-        .iter()
-        .find(|(name, _)| *name == variable)
-        .map(|(_, value)| value.clone());
+    let (variable, is_ours) = (variable_of(flag), context.installation(spec).settings.is_ours());
+    let extra =
+        spec.extra.iter().find(|(name, _)| *name == variable).map(|(_, value)| value.clone());
     let (place, declared) = match flag {
         _ if extra.is_some() => ("`etcd_extra`", extra),
         QUOTA => ("`etcd_quota_bytes`", Some(spec.quota_bytes?.to_string())),

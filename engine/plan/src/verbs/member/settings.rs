@@ -43,10 +43,7 @@ impl TheirFiles {
 }
 
 pub(in crate::verbs) fn settings_error(context: &VerbContext<'_>, why: String) -> PlanErrorKind {
-    PlanErrorKind::Settings {
-        host: context.call.host.to_string(),
-        why,
-    }
+    PlanErrorKind::Settings { host: context.call.host.to_string(), why }
 }
 
 /// Gives settings these values for the next start, wherever they are set.
@@ -58,10 +55,7 @@ pub(in crate::verbs) fn change(
     change_theirs(
         context,
         spec,
-        wanted
-            .into_iter()
-            .map(|(flag, value)| (flag, Some(value)))
-            .collect(),
+        wanted.into_iter().map(|(flag, value)| (flag, Some(value))).collect(),
     )
 }
 
@@ -70,16 +64,9 @@ pub(super) type Edits = Vec<(String, Option<String>)>;
 
 /// What [`apply`] has to know.
 pub(super) fn needs(spec: &MemberSpec) -> ProbeRequest {
-    let others = spec
-        .settings_files
-        .iter()
-        .filter(|path| **path != spec.config);
+    let others = spec.settings_files.iter().filter(|path| **path != spec.config);
     ProbeRequest {
-        files: others
-            .chain([&spec.config])
-            .cloned()
-            .map(with_content)
-            .collect(),
+        files: others.chain([&spec.config]).cloned().map(with_content).collect(),
         ..ProbeRequest::default()
     }
 }
@@ -130,10 +117,7 @@ pub(in crate::verbs) fn needs_restart(service: &str) -> PlanResult<Work> {
 }
 
 fn change_theirs(context: &VerbContext<'_>, spec: &MemberSpec, edits: Edits) -> PlanResult<Work> {
-    let TheirFiles {
-        next_start: mut next,
-        mut texts,
-    } = TheirFiles::of(context, spec)?;
+    let TheirFiles { next_start: mut next, mut texts } = TheirFiles::of(context, spec)?;
     let version = member_version(context, spec);
     let (old, new) = version.map_or_else(Default::default, |v| respelled(&next.settings, v));
     let old = old.into_iter().map(|flag| (flag, None));
@@ -163,9 +147,8 @@ fn change_theirs(context: &VerbContext<'_>, spec: &MemberSpec, edits: Edits) -> 
             && is_for_first_start
             && !has_no_data(context, spec)
         {
-            details.push(format!(
-                "`{flag}` stays as it is, which a member with data ignores: {why}"
-            ));
+            details
+                .push(format!("`{flag}` stays as it is, which a member with data ignores: {why}"));
             continue;
         }
         for file in files.map_err(|why| settings_error(context, why.to_string()))? {
@@ -193,9 +176,8 @@ pub(in crate::verbs) fn edit(
     if changed.is_empty() {
         // Shows that the file was checked.
         let files = spec.settings_files.iter().rev();
-        let check = files
-            .map(|path| runtime::place(&context.installation(spec), path))
-            .find_map(|path| {
+        let check =
+            files.map(|path| runtime::place(&context.installation(spec), path)).find_map(|path| {
                 let text = facts.files.get(&path)?.content.clone()?;
                 Some(host_files::edit_file(&facts, &path, text))
             });
@@ -213,9 +195,7 @@ pub(in crate::verbs) fn edit(
         work.actions.push(stop);
     }
     for file in changed {
-        let SettingsFile {
-            path, text, format, ..
-        } = file;
+        let SettingsFile { path, text, format, .. } = file;
         let place = runtime::place(&Installation::new(spec, &facts, context.view), &path);
         let edit = host_files::edit_file(&facts, &place, text);
         // systemd knows a linked unit by its link.
@@ -228,9 +208,7 @@ pub(in crate::verbs) fn edit(
 
 /// The settings that a version knows by other names: the old names, and the new settings.
 fn respelled(settings: &Settings, version: Version) -> (Vec<String>, Vec<(String, String)>) {
-    let now = settings
-        .iter()
-        .map(|(flag, s)| (variable_of(flag), s.value.clone()));
+    let now = settings.iter().map(|(flag, s)| (variable_of(flag), s.value.clone()));
     let now: Vec<_> = now.collect();
     let then = spelling::variables(&now, version);
     let names = |from: &[(String, String)], other: &[(String, String)]| -> Vec<(String, String)> {

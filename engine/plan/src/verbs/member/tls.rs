@@ -7,47 +7,28 @@ use super::settings::{self, Edits};
 use crate::error::PlanResult;
 use crate::verbs::{VerbCall, VerbContext, Work, digest_only, refuse};
 
-const FILES: [(&str, &str); 3] = [
-    ("trusted-ca-file", "ca.crt"),
-    ("cert-file", "server.crt"),
-    ("key-file", "server.key"),
-];
-const URL_FLAGS: [&str; 3] = [
-    "listen-client-urls",
-    "listen-client-http-urls",
-    "advertise-client-urls",
-];
+const FILES: [(&str, &str); 3] =
+    [("trusted-ca-file", "ca.crt"), ("cert-file", "server.crt"), ("key-file", "server.key")];
+const URL_FLAGS: [&str; 3] =
+    ["listen-client-urls", "listen-client-http-urls", "advertise-client-urls"];
 
 pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let spec = call.member()?;
     let mut request = settings::needs(spec);
-    request
-        .files
-        .extend(FILES.map(|(_, name)| digest_only(spec.pki_file(name))));
+    request.files.extend(FILES.map(|(_, name)| digest_only(spec.pki_file(name))));
     Ok(request)
 }
 
 pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
     let (next, mut edits) = (next_settings(context.facts, spec), Edits::new());
-    for flag in URL_FLAGS
-        .into_iter()
-        .filter(|flag| next.value(flag).contains("http://"))
-    {
-        edits.push((
-            flag.to_owned(),
-            Some(next.value(flag).replace("http://", "https://")),
-        ));
+    for flag in URL_FLAGS.into_iter().filter(|flag| next.value(flag).contains("http://")) {
+        edits.push((flag.to_owned(), Some(next.value(flag).replace("http://", "https://"))));
     }
     if !next.is_on("cert-file") {
         edits.push(("client-cert-auth".to_owned(), Some("true".to_owned())));
         for (flag, path) in FILES.map(|(flag, name)| (flag, spec.pki_file(name))) {
-            if context
-                .facts
-                .files
-                .get(&path)
-                .is_none_or(|file| file.kind == FileKind::Absent)
-            {
+            if context.facts.files.get(&path).is_none_or(|file| file.kind == FileKind::Absent) {
                 return refuse(
                     format!("`{}` has no {path}", spec.host),
                     "write `issue-certificates` and `install-certificates` in an earlier step",
@@ -61,9 +42,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         if let Ok(Some(var)) = context.scope.inventory.value(&spec.host, name)
             && var.value.as_str() == Some("http")
         {
-            work.notes.push(format!(
-                "afterwards, remove `{name}=http` from the inventory"
-            ));
+            work.notes.push(format!("afterwards, remove `{name}=http` from the inventory"));
         }
     }
     Ok(work)

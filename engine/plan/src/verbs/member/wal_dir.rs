@@ -32,10 +32,7 @@ pub(in crate::verbs) fn check_start(
     let why = format!("etcd can't create its WAL on `{}`: {why}", spec.host);
     let unit = context.facts.services.get(&spec.unit);
     let has_drop_ins = unit.is_some_and(|unit| unit.sources.len() > 1);
-    let mut dirs = spec
-        .wal_dir
-        .iter()
-        .filter_map(|dir| context.facts.data_dirs.get(dir));
+    let mut dirs = spec.wal_dir.iter().filter_map(|dir| context.facts.data_dirs.get(dir));
     let is_mount_point = dirs.any(|dir| dir.mount_point);
     if is_mount_point || (context.writes_own_files(spec) && !has_drop_ins) {
         refuse(why, help)

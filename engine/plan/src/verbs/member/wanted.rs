@@ -25,9 +25,7 @@ pub(super) fn settings(
     let mut next = next_settings(context.facts, spec);
     let mut wanted = moved_urls(spec, &next);
     wanted.extend(
-        moves::client_move(context, spec)
-            .into_iter()
-            .flat_map(|change| change.settings(&next)),
+        moves::client_move(context, spec).into_iter().flat_map(|change| change.settings(&next)),
     );
     for (flag, value) in &wanted {
         next.set(flag, value, "");
@@ -53,9 +51,7 @@ pub(super) fn settings(
         set(&flag_of(&variable).unwrap_or_default(), value);
     }
     let peers = peers::settings(context, spec, state)?;
-    if !next
-        .list(ADVERTISED)
-        .any(|url| url.trim_end_matches('/').eq_ignore_ascii_case(&peers.url))
+    if !next.list(ADVERTISED).any(|url| url.trim_end_matches('/').eq_ignore_ascii_case(&peers.url))
     {
         let urls = match peers.keeps_listed_url {
             true => peers.url.clone(),
@@ -80,10 +76,7 @@ fn initial_cluster(
     spec: &MemberSpec,
     next: &Settings,
 ) -> Option<String> {
-    if BOOTSTRAP_FLAGS
-        .iter()
-        .any(|flag| *flag != INITIAL_CLUSTER && next.is_on(flag))
-    {
+    if BOOTSTRAP_FLAGS.iter().any(|flag| *flag != INITIAL_CLUSTER && next.is_on(flag)) {
         return None;
     }
     let members = context.call.run.members;

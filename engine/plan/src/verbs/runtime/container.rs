@@ -40,30 +40,23 @@ pub(super) fn change_state(
     let stops = state == ServiceState::Stopped;
     let join = twin(context, spec, found).filter(|_| !stops);
     let (word, summary) = match state {
-        ServiceState::Stopped if runs => (
-            "stop",
-            Some(format!("{now} -> stopped, {}", how_long(found))),
-        ),
-        ServiceState::Stopped => (
-            "stop",
-            (!found.is_held).then(|| format!("stays stopped, {}", how_long(found))),
-        ),
+        ServiceState::Stopped if runs => {
+            ("stop", Some(format!("{now} -> stopped, {}", how_long(found))))
+        }
+        ServiceState::Stopped => {
+            ("stop", (!found.is_held).then(|| format!("stays stopped, {}", how_long(found))))
+        }
         _ if join.is_some() => (
             "start",
-            Some(format!(
-                "{now} -> running, after a temporary container has joined for it"
-            )),
+            Some(format!("{now} -> running, after a temporary container has joined for it")),
         ),
         ServiceState::Restarted => ("restart", Some(format!("{now} -> restarted"))),
         ServiceState::Running | ServiceState::Reloaded if now != "running" => {
             ("start", Some(format!("{now} -> running")))
         }
-        ServiceState::Running | ServiceState::Reloaded => (
-            "start",
-            found
-                .is_held
-                .then(|| "starts at boot as it is defined".to_owned()),
-        ),
+        ServiceState::Running | ServiceState::Reloaded => {
+            ("start", found.is_held.then(|| "starts at boot as it is defined".to_owned()))
+        }
     };
     let before = match runs {
         true => to(ServiceState::Running, false, None),
@@ -87,10 +80,7 @@ fn how_long(found: &ContainerFacts) -> String {
     if units.is_empty() {
         return "also after a reboot".to_owned();
     }
-    format!(
-        "also after a reboot; meanwhile {} can't start",
-        units.join(" and ")
-    )
+    format!("also after a reboot; meanwhile {} can't start", units.join(" and "))
 }
 
 /// None unless the member was added to the cluster, and has yet to join it.
@@ -102,14 +92,8 @@ fn twin(
     let listed = listed_member(&spec.host, context.view)
         .filter(|listed| listed.name.is_empty() && has_no_data(context, spec))?;
     let rest = [
-        format!(
-            "--env=ETCD_INITIAL_CLUSTER={}",
-            cluster::initial_cluster(context)?
-        ),
-        format!(
-            "--env=ETCD_INITIAL_ADVERTISE_PEER_URLS={}",
-            listed.peer_urls.join(",")
-        ),
+        format!("--env=ETCD_INITIAL_CLUSTER={}", cluster::initial_cluster(context)?),
+        format!("--env=ETCD_INITIAL_ADVERTISE_PEER_URLS={}", listed.peer_urls.join(",")),
         "--env=ETCD_INITIAL_CLUSTER_STATE=existing".to_owned(),
         found.image.clone(),
     ];
@@ -123,10 +107,7 @@ fn twin(
 
 /// What happens instead of a verb that sets a member up: nothing if the definition has it all, or else
 /// a refusal. None for all other verbs.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "these are verbs, not runtimes"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "these are verbs, not runtimes")]
 pub(super) fn instead_of(
     verb: Verb,
     context: &VerbContext<'_>,
@@ -157,27 +138,17 @@ pub(super) fn instead_of(
         Verb::Move => Some("its volume".to_owned()),
         _ => return Ok(None),
     };
-    let refusal = change.map(|change| Guard::DefinitionKept {
-        host: spec.host.clone(),
-        change,
-    });
-    Ok(Some(Work {
-        requires: refusal.into_iter().collect(),
-        ..Work::default()
-    }))
+    let refusal = change.map(|change| Guard::DefinitionKept { host: spec.host.clone(), change });
+    Ok(Some(Work { requires: refusal.into_iter().collect(), ..Work::default() }))
 }
 
 /// A setting for which the inventory has another value than the container.
 fn other_setting(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<String> {
     let settings = context.installation(spec).start_settings();
-    let extra = spec
-        .extra
-        .iter()
-        .filter_map(|(variable, value)| Some((flag_of(variable)?, value.clone())));
-    let mut wanted = extra.chain(
-        spec.quota_bytes
-            .map(|bytes| (QUOTA.to_owned(), bytes.to_string())),
-    );
+    let extra =
+        spec.extra.iter().filter_map(|(variable, value)| Some((flag_of(variable)?, value.clone())));
+    let mut wanted =
+        extra.chain(spec.quota_bytes.map(|bytes| (QUOTA.to_owned(), bytes.to_string())));
     if let Some((flag, _)) = wanted.find(|(flag, value)| settings.value(flag) != value) {
         return Some(format!("its setting `{flag}`"));
     }

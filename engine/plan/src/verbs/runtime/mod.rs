@@ -5,10 +5,7 @@
 //! and says what to use instead.
 
 // The compiler has to list every place that a new runtime concerns.
-#![deny(
-    clippy::wildcard_enum_match_arm,
-    clippy::match_wildcard_for_single_variants
-)]
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 mod container;
 mod distribution;
@@ -48,16 +45,9 @@ pub(super) fn service_needs(service: &Service<'_>) -> ProbeRequest {
             manager: member.map_or(ServiceManager::Systemd, |member| member.manager),
             run_dir: process.map(MemberSpec::run_dir),
         }],
-        dependents_of: member
-            .is_none()
-            .then(|| service.name.clone())
-            .into_iter()
-            .collect(),
+        dependents_of: member.is_none().then(|| service.name.clone()).into_iter().collect(),
         // systemd reports what a unit reads. For a plain process, the file has to be read.
-        files: process
-            .map(|m| with_content(m.config.clone()))
-            .into_iter()
-            .collect(),
+        files: process.map(|m| with_content(m.config.clone())).into_iter().collect(),
         // A plain process is started through its binary.
         tools: process.is_some(),
         pod_obstacles: member.is_some_and(|member| member.is_pod),
@@ -80,18 +70,10 @@ pub(super) fn change_state(
             let process = installation.as_ref().map(process::spec);
             unit::change_state(context, service, state, process)
         }
-        Runtime::Container(found) => Ok(container::change_state(
-            context,
-            context.call.member()?,
-            found,
-            state,
-        )),
-        Runtime::Pod(found) => Ok(pod::change_state(
-            context,
-            context.call.member()?,
-            found,
-            state,
-        )),
+        Runtime::Container(found) => {
+            Ok(container::change_state(context, context.call.member()?, found, state))
+        }
+        Runtime::Pod(found) => Ok(pod::change_state(context, context.call.member()?, found, state)),
         Runtime::Unit | Runtime::Unmanaged(_) | Runtime::Embedded(_) => {
             unit::change_state(context, service, state, None)
         }
@@ -104,11 +86,7 @@ pub(super) fn change_state(
 
 /// What happens instead of a verb, if the member's runtime rules the verb out.
 pub(crate) fn instead_of(verb: Verb, context: &VerbContext<'_>) -> PlanResult<Option<Work>> {
-    match context
-        .call
-        .member
-        .filter(|spec| SettingsOwner::of(spec) == SettingsOwner::Fixed)
-    {
+    match context.call.member.filter(|spec| SettingsOwner::of(spec) == SettingsOwner::Fixed) {
         Some(spec) if spec.is_pod => pod::instead_of(verb, context, spec),
         Some(spec) => container::instead_of(verb, context, spec),
         None => Ok(None),
@@ -252,14 +230,12 @@ pub(super) fn keeps_owner(installation: &Installation<'_>) -> bool {
 pub(super) fn without_user(installation: &Installation<'_>) -> Option<String> {
     let owner = member::owner(installation.spec, Some(installation.facts));
     if !needs_account(installation) {
-        return Some(format!(
-            "no user is created: etcd runs as `{owner}`, which needs no account"
-        ));
+        return Some(format!("no user is created: etcd runs as `{owner}`, which needs no account"));
     }
     match installation.runtime {
-        Runtime::Process => Some(format!(
-            "no user is created: etcd runs as a plain process of `{owner}`"
-        )),
+        Runtime::Process => {
+            Some(format!("no user is created: etcd runs as a plain process of `{owner}`"))
+        }
         Runtime::Unit
         | Runtime::StaticPod(_)
         | Runtime::Container(_)

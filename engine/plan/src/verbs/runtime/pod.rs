@@ -45,21 +45,15 @@ pub(super) fn change_state(
     let join = join(context, spec, pod).filter(|_| !runs && state != ServiceState::Stopped);
     let (word, new) = match state {
         ServiceState::Stopped => ("stop", runs.then_some("deleted, and held by a finalizer")),
-        _ if join.is_some() => (
-            "start",
-            Some("running, after its maintenance pod has joined for it"),
-        ),
+        _ if join.is_some() => {
+            ("start", Some("running, after its maintenance pod has joined for it"))
+        }
         ServiceState::Restarted => ("restart", Some("deleted, and created again")),
-        ServiceState::Running | ServiceState::Reloaded => (
-            "start",
-            (!runs || pod.held_by.is_some()).then_some("released, and running"),
-        ),
+        ServiceState::Running | ServiceState::Reloaded => {
+            ("start", (!runs || pod.held_by.is_some()).then_some("released, and running"))
+        }
     };
-    let before = if runs {
-        ServiceState::Running
-    } else {
-        ServiceState::Stopped
-    };
+    let before = if runs { ServiceState::Running } else { ServiceState::Stopped };
     let mut undo: Vec<_> = new.map(|_| to(before, None)).into_iter().collect();
     if join.is_some() {
         undo.extend(data::move_new_data(context, spec));
@@ -103,17 +97,12 @@ fn join(context: &VerbContext<'_>, spec: &MemberSpec, pod: &PodFacts) -> Option<
         data_dir: spec.data_dir.clone(),
         // `build/pod_joins.rs` decides this from the step's other actions.
         method: JoinMethod::default(),
-        flags: all
-            .map(|(flag, value)| format!("--{flag}={value}"))
-            .collect(),
+        flags: all.map(|(flag, value)| format!("--{flag}={value}")).collect(),
     }))
 }
 
 /// What happens instead of a verb that needs a host. None for the verbs that work on a claim.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "these are verbs, not runtimes"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "these are verbs, not runtimes")]
 pub(super) fn instead_of(
     verb: Verb,
     context: &VerbContext<'_>,
@@ -122,9 +111,9 @@ pub(super) fn instead_of(
     let call = &context.call;
     match verb {
         Verb::Configure if call.required_text("state")? == "existing" => Ok(Some(Work::default())),
-        Verb::RestoreSecrets => Ok(Some(Work::skipped(
-            "a pod has its certificates from Secrets".to_owned(),
-        ))),
+        Verb::RestoreSecrets => {
+            Ok(Some(Work::skipped("a pod has its certificates from Secrets".to_owned())))
+        }
         Verb::Template if call.text("dest")? == Some(spec.unit_file()) => Ok(Some(Work::default())),
         Verb::Shell | Verb::Template => Err(crate::pods::needs_host(verb, &spec.host).into()),
         _ => container::instead_of(verb, context, spec),

@@ -56,22 +56,18 @@ pub(super) fn change_state(
     };
     let is_running = pod.moved_to.is_none();
     let (word, change, undo) = match (state, is_running) {
-        (ServiceState::Stopped, true) => (
-            "stop",
-            changes(format!("running -> stopped, {kept}")),
-            Some(ServiceState::Running),
-        ),
+        (ServiceState::Stopped, true) => {
+            ("stop", changes(format!("running -> stopped, {kept}")), Some(ServiceState::Running))
+        }
         (ServiceState::Stopped, false) => ("stop", unchanged(format!("stopped, {kept}")), None),
         (ServiceState::Running | ServiceState::Reloaded, true) => {
             ("start", unchanged("running"), None)
         }
         (_, false) => ("start", changes(back), Some(ServiceState::Stopped)),
         // The undo of changed files needs a restart, too.
-        (ServiceState::Restarted, true) => (
-            "restart",
-            changes("running -> restarted"),
-            Some(ServiceState::Restarted),
-        ),
+        (ServiceState::Restarted, true) => {
+            ("restart", changes("running -> restarted"), Some(ServiceState::Restarted))
+        }
     };
     let state = match (state, is_running) {
         (ServiceState::Restarted, false) => ServiceState::Running,
@@ -110,15 +106,9 @@ fn other_image(context: &VerbContext<'_>, image: &str) -> PlanResult<Option<Stri
     let wanted = context.call.text("version")?;
     let wanted = wanted.as_deref().and_then(Version::parse);
     let wanted = wanted.filter(|wanted| image_version(image) != Some(*wanted));
-    let other = wanted
-        .map(|wanted| image_with_version(image, wanted))
-        .transpose();
+    let other = wanted.map(|wanted| image_with_version(image, wanted)).transpose();
     other.map_err(|why| {
-        settings_error(
-            context,
-            format!("the version of {image} can't be changed: {why}"),
-        )
-        .into()
+        settings_error(context, format!("the version of {image} can't be changed: {why}")).into()
     })
 }
 
@@ -136,19 +126,13 @@ pub(super) fn later_tool(
             "{function}TOOL=$(image_tool \"$NAME\" \"$VERSION\")\n\
              [ -n \"$TOOL\" ] || {{ echo \"the image of etcd $VERSION has no $NAME\"; exit 1; }}\n"
         ),
-        env: vec![
-            ("NAME".to_owned(), name.to_owned()),
-            ("VERSION".to_owned(), version.to_owned()),
-        ],
+        env: vec![("NAME".to_owned(), name.to_owned()), ("VERSION".to_owned(), version.to_owned())],
     })
 }
 
 /// Pulls an image ahead of time, if the host has a program for that.
 fn pull(context: &VerbContext<'_>, image: String) -> Work {
-    if !["crictl", "ctr"]
-        .iter()
-        .any(|name| context.facts.has_program(name))
-    {
+    if !["crictl", "ctr"].iter().any(|name| context.facts.has_program(name)) {
         return Work::left_undone(
             "the host has neither `crictl` nor `ctr`: the kubelet pulls the image, and the member is down until it has".to_owned(),
         );
@@ -163,9 +147,7 @@ fn pull(context: &VerbContext<'_>, image: String) -> Work {
             read_only: false,
             late: Default::default(),
         },
-        change: Change::Unknown {
-            why: "the host may already have it".to_owned(),
-        },
+        change: Change::Unknown { why: "the host may already have it".to_owned() },
         undo: Vec::new(),
     }])
 }
@@ -192,17 +174,12 @@ pub(super) fn create(context: &VerbContext<'_>, spec: &MemberSpec, path: &str) -
             return None;
         };
         let text = found.facts.files.get(&pod.path())?.content.as_deref()?;
-        Some((
-            other,
-            SettingsFile::new(&pod.manifest, Format::Manifest, text),
-        ))
+        Some((other, SettingsFile::new(&pod.manifest, Format::Manifest, text)))
     });
     let error = |why: String| settings_error(context, why);
     let (other, manifest) =
         sibling.ok_or_else(|| error("no running member has a manifest to copy".to_owned()))?;
-    let named = [spec, other]
-        .into_iter()
-        .find(|member| member.address.parse::<IpAddr>().is_err());
+    let named = [spec, other].into_iter().find(|member| member.address.parse::<IpAddr>().is_err());
     if let Some(MemberSpec { host, address, .. }) = named {
         return refuse(
             format!(
@@ -213,16 +190,10 @@ pub(super) fn create(context: &VerbContext<'_>, spec: &MemberSpec, path: &str) -
         );
     }
     let original = manifest.clone();
-    let (manifest, pod) = adapt(&manifest, other, spec).map_err(|why| {
-        error(format!(
-            "the manifest of `{}` can't be copied: {why}",
-            other.host
-        ))
-    })?;
+    let (manifest, pod) = adapt(&manifest, other, spec)
+        .map_err(|why| error(format!("the manifest of `{}` can't be copied: {why}", other.host)))?;
     let image = other_image(context, &pod.image)?.unwrap_or(pod.image);
-    let manifest = manifest
-        .set_image(&image)
-        .map_err(|why| error(why.to_string()))?;
+    let manifest = manifest.set_image(&image).map_err(|why| error(why.to_string()))?;
     let mut work = pull(context, image);
     let access = host_files::root_access;
     work.actions.extend(host_files::create_missing_directory(
@@ -256,9 +227,7 @@ fn adapt(
             "advertise-client-urls" => spec.client_url(),
             "initial-cluster" => setting.value.clone(),
             _ if flag.ends_with("-file") => {
-                let name = CERTIFICATES
-                    .iter()
-                    .find(|name| other.pki_file(name) == setting.value);
+                let name = CERTIFICATES.iter().find(|name| other.pki_file(name) == setting.value);
                 spec.pki_file(name.ok_or_else(|| SettingsError {
                     place: manifest.path.clone(),
                     reason: format!(
@@ -271,9 +240,7 @@ fn adapt(
         };
         new = new.set(flag, &value)?;
     }
-    new = new
-        .set("name", &spec.name)?
-        .with_directory(&other.data_dir, &spec.data_dir);
+    new = new.set("name", &spec.name)?.with_directory(&other.data_dir, &spec.data_dir);
     let pod = StaticPod::read(&new)?;
     pod.check_paths(&new.settings()?)?;
     Ok((new, pod))

@@ -88,9 +88,7 @@ fn service_change(
     enabled: Option<bool>,
 ) -> Change {
     let Some(found) = found else {
-        return Change::Unknown {
-            why: "the service wasn't checked".to_owned(),
-        };
+        return Change::Unknown { why: "the service wasn't checked".to_owned() };
     };
     let mut parts = Vec::new();
     let current = match manager {
@@ -110,11 +108,7 @@ fn service_change(
         Some(false) => parts.push("no longer starts at boot".to_owned()),
         None => {}
     }
-    if !parts.is_empty() {
-        changes(parts.join(", "))
-    } else {
-        unchanged(current)
-    }
+    if !parts.is_empty() { changes(parts.join(", ")) } else { unchanged(current) }
 }
 
 /// The previous state of the service, and whether it started at boot if that changes.
@@ -123,9 +117,7 @@ fn previous_state(
     state: ServiceState,
     enabled: Option<bool>,
 ) -> Option<(ServiceState, Option<bool>)> {
-    let boot = enabled
-        .filter(|wanted| *wanted != before.enabled)
-        .map(|_| before.enabled);
+    let boot = enabled.filter(|wanted| *wanted != before.enabled).map(|_| before.enabled);
     match (state, before.is_running()) {
         // The undo of changed files needs a restart or a reload, too.
         (ServiceState::Restarted | ServiceState::Reloaded, true) => Some((state, boot)),

@@ -69,18 +69,13 @@ pub struct MemoryFiles(pub BTreeMap<String, FileDigest>);
 
 impl Files for MemoryFiles {
     fn digest(&self, path: &str) -> Result<FileDigest, String> {
-        self.0
-            .get(path)
-            .cloned()
-            .ok_or_else(|| "No such file".to_owned())
+        self.0.get(path).cloned().ok_or_else(|| "No such file".to_owned())
     }
     fn exists(&self, path: &str) -> bool {
         self.0.contains_key(path)
     }
     fn text(&self, path: &str) -> Option<String> {
-        let dir = path
-            .strip_suffix("SHA256SUMS")
-            .filter(|_| self.exists(path))?;
+        let dir = path.strip_suffix("SHA256SUMS").filter(|_| self.exists(path))?;
         let entries = self.0.iter().filter_map(|(path, digest)| {
             let name = path.strip_prefix(dir)?;
             Some(format!("{}  {name}\n", digest.sha256))
@@ -110,10 +105,7 @@ pub struct DiskFiles;
 impl Files for DiskFiles {
     fn digest(&self, path: &str) -> Result<FileDigest, String> {
         let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
-        Ok(FileDigest {
-            size: bytes.len() as u64,
-            sha256: runbook_model::facts::sha256(&bytes),
-        })
+        Ok(FileDigest { size: bytes.len() as u64, sha256: runbook_model::facts::sha256(&bytes) })
     }
     fn exists(&self, path: &str) -> bool {
         Path::new(path).exists()
@@ -142,10 +134,7 @@ impl Loader for ShippedFiles {
             path: name.to_owned(),
             reason: e.to_string(),
         })?;
-        Ok(SourceText {
-            name: format!("embedded:templates/{name}"),
-            text,
-        })
+        Ok(SourceText { name: format!("embedded:templates/{name}"), text })
     }
 
     fn import(&self, path: &str, _: &str) -> Result<SourceText, LoaderError> {
@@ -154,10 +143,7 @@ impl Loader for ShippedFiles {
             path: path.to_owned(),
             reason: e.to_string(),
         })?;
-        Ok(SourceText {
-            name: format!("embedded:{path}"),
-            text,
-        })
+        Ok(SourceText { name: format!("embedded:{path}"), text })
     }
 }
 
@@ -166,17 +152,11 @@ struct SingleText(&'static str);
 
 impl Loader for SingleText {
     fn template(&self, name: &str) -> Result<SourceText, LoaderError> {
-        Ok(SourceText {
-            name: format!("templates/{name}"),
-            text: self.0.to_owned(),
-        })
+        Ok(SourceText { name: format!("templates/{name}"), text: self.0.to_owned() })
     }
 
     fn import(&self, path: &str, _: &str) -> Result<SourceText, LoaderError> {
-        Ok(SourceText {
-            name: path.to_owned(),
-            text: self.0.to_owned(),
-        })
+        Ok(SourceText { name: path.to_owned(), text: self.0.to_owned() })
     }
 }
 
@@ -190,10 +170,7 @@ pub fn check_runbook(name: &str, text: String) -> CheckedRunbook {
 }
 
 fn check(name: &str, text: String, loader: &dyn Loader) -> CheckedRunbook {
-    let source = SourceText {
-        name: name.to_owned(),
-        text,
-    };
+    let source = SourceText { name: name.to_owned(), text };
     match runbook_dsl::check(source, loader) {
         Ok((checked, _)) => checked,
         Err(problems) => panic!("{name} has errors: {problems:?}"),
@@ -202,10 +179,7 @@ fn check(name: &str, text: String, loader: &dyn Loader) -> CheckedRunbook {
 
 pub fn shipped(name: &str) -> CheckedRunbook {
     let path = repository().join(format!("playbooks/{name}.etcdrb"));
-    check_runbook(
-        &format!("{name}.etcdrb"),
-        std::fs::read_to_string(path).unwrap(),
-    )
+    check_runbook(&format!("{name}.etcdrb"), std::fs::read_to_string(path).unwrap())
 }
 
 pub fn inventory(path: &Path) -> Inventory {
@@ -243,15 +217,8 @@ impl Case {
         };
         let inventory = inventory(&path);
         let connection = Overrides::default();
-        let digest = |size: &u64| FileDigest {
-            size: *size,
-            sha256: "cd".repeat(32),
-        };
-        let files = self
-            .files
-            .iter()
-            .map(|(p, s)| (p.clone(), digest(s)))
-            .collect();
+        let digest = |size: &u64| FileDigest { size: *size, sha256: "cd".repeat(32) };
+        let files = self.files.iter().map(|(p, s)| (p.clone(), digest(s))).collect();
         let request = Request {
             checked: &checked,
             inventory: &inventory,
@@ -266,11 +233,7 @@ impl Case {
         };
         plan_request(&request, |needs| {
             let view = self.view(needs);
-            if self.rehearse {
-                without_restore_records(&view)
-            } else {
-                view
-            }
+            if self.rehearse { without_restore_records(&view) } else { view }
         })
     }
 
@@ -378,10 +341,8 @@ pub fn plan_shipped(
     arguments: &[(&str, &str)],
     observe: impl FnOnce(&Needs) -> View,
 ) -> Result<Plan, Vec<PlanError>> {
-    let arguments: BTreeMap<String, Json> = arguments
-        .iter()
-        .map(|(k, v)| ((*k).to_owned(), Json::from(*v)))
-        .collect();
+    let arguments: BTreeMap<String, Json> =
+        arguments.iter().map(|(k, v)| ((*k).to_owned(), Json::from(*v))).collect();
     let request = Request {
         checked: &shipped(name),
         inventory,

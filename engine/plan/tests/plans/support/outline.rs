@@ -68,12 +68,7 @@ fn guard(out: &mut String, indent: &str, word: &str, g: &PlannedGuard) {
         Verdict::Violated { .. } => "VIOLATED",
         Verdict::Unknown { .. } => "unknown",
     };
-    let _ = writeln!(
-        out,
-        "{indent}{word} {}: {verdict}: {}",
-        g.text,
-        g.verdict.text()
-    );
+    let _ = writeln!(out, "{indent}{word} {}: {verdict}: {}", g.text, g.verdict.text());
     if let Some(name) = &g.override_name {
         let _ = writeln!(out, "{indent}  override {name}: {:?}", g.overridden);
     }
@@ -110,10 +105,7 @@ fn step(out: &mut String, s: &PlanStep, only: Option<&str>) {
                 Change::Reads => "reads".to_owned(),
             };
             let _ = writeln!(out, "    {}: {change}", a.summary);
-            if let Change::Changes {
-                diff: Some(diff), ..
-            } = &a.change
-            {
+            if let Change::Changes { diff: Some(diff), .. } = &a.change {
                 for line in diff.lines() {
                     let _ = writeln!(out, "      {line}");
                 }
@@ -127,9 +119,5 @@ fn step(out: &mut String, s: &PlanStep, only: Option<&str>) {
     for g in &s.ensures {
         guard(out, "  ", "ensure", g);
     }
-    let _ = writeln!(
-        out,
-        "  -> {} of {} healthy",
-        s.quorum_after.healthy, s.quorum_after.voters
-    );
+    let _ = writeln!(out, "  -> {} of {} healthy", s.quorum_after.healthy, s.quorum_after.voters);
 }

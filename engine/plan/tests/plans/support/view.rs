@@ -18,11 +18,7 @@ const TOKEN: &str = "etcd-first";
 
 /// Debian hosts with etcd's packages, but without any configuration.
 pub fn bare(needs: &Needs) -> View {
-    let mut view = View {
-        now: NOW,
-        specs: needs.members.clone(),
-        ..View::default()
-    };
+    let mut view = View { now: NOW, specs: needs.members.clone(), ..View::default() };
     for (host, request) in &needs.hosts {
         let mut facts = HostFacts {
             hostname: host.to_string(),
@@ -35,10 +31,7 @@ pub fn bare(needs: &Needs) -> View {
         // As real probes do, this answers every part of the request.
         for file in &request.files {
             // By default, runbook wrote the files of a case.
-            let absent = FileFacts {
-                ours: true,
-                ..FileFacts::default()
-            };
+            let absent = FileFacts { ours: true, ..FileFacts::default() };
             facts.files.insert(file.path.clone(), absent);
         }
         for dir in &request.dirs {
@@ -57,10 +50,7 @@ pub fn bare(needs: &Needs) -> View {
         facts.users = request.users.iter().map(|u| (u.clone(), false)).collect();
         facts.packages = request.packages.iter().map(|p| (p.clone(), None)).collect();
         for service in &request.services {
-            let idle = ServiceFacts {
-                active: "inactive".to_owned(),
-                ..ServiceFacts::default()
-            };
+            let idle = ServiceFacts { active: "inactive".to_owned(), ..ServiceFacts::default() };
             facts.services.insert(service.unit.clone(), idle);
             if service.unit == "kube-apiserver" {
                 let up = ServiceFacts {
@@ -93,11 +83,7 @@ pub fn bare(needs: &Needs) -> View {
 }
 
 fn disk_facts() -> DiskFacts {
-    DiskFacts {
-        available: 20 << 30,
-        total: 40 << 30,
-        mount: "/".to_owned(),
-    }
+    DiskFacts { available: 20 << 30, total: 40 << 30, mount: "/".to_owned() }
 }
 
 /// Nothing listens yet, no firewall blocks anything, and API servers use all members.
@@ -124,10 +110,7 @@ fn tool(name: &str) -> Tool {
 }
 
 fn refused() -> MemberProbe {
-    MemberProbe::Silent {
-        cause: SilentCause::Down,
-        detail: "connection refused".to_owned(),
-    }
+    MemberProbe::Silent { cause: SilentCause::Down, detail: "connection refused".to_owned() }
 }
 
 fn snapshot() -> SnapshotFacts {
@@ -246,10 +229,7 @@ pub fn running(needs: &Needs) -> View {
         "active".clone_into(&mut service.active);
         service.pid = 812;
         for port in [spec.client_port, spec.peer_port] {
-            let listener = Listener {
-                command: "etcd".to_owned(),
-                pid: 812,
-            };
+            let listener = Listener { command: "etcd".to_owned(), pid: 812 };
             facts.ports.insert(port, Some(listener));
         }
         facts.etcd_processes = vec![EtcdProcess {
@@ -266,8 +246,7 @@ pub fn make_newcomer(view: &mut View, host: &str, needs: &Needs) {
     let host = HostName::new(host);
     let peer_url = needs.members[&host].peer_url();
     let mut bare_view = bare(needs);
-    view.hosts
-        .insert(host.clone(), bare_view.hosts.remove(&host).unwrap());
+    view.hosts.insert(host.clone(), bare_view.hosts.remove(&host).unwrap());
     view.cluster.members.insert(host, refused());
     for probe in view.cluster.members.values_mut() {
         if let MemberProbe::Serving(status) = probe {
@@ -283,10 +262,7 @@ pub fn raise_nospace(view: &mut View, host: &str) {
     let Some(MemberProbe::Serving(own)) = view.cluster.members.get(&HostName::new(host)) else {
         panic!("`{host}` is down");
     };
-    let alarm = Alarm {
-        member_id: own.member_id,
-        kind: "NOSPACE".to_owned(),
-    };
+    let alarm = Alarm { member_id: own.member_id, kind: "NOSPACE".to_owned() };
     for probe in view.cluster.members.values_mut() {
         if let MemberProbe::Serving(status) = probe {
             status.alarms.push(alarm.clone());
@@ -309,10 +285,8 @@ pub fn change_peer_url(view: &mut View, name: &str, url: &str) {
 
 pub fn make_unreachable(view: &mut View, host: &str) {
     let host = HostName::new(host);
-    let error = HostError::Unreachable {
-        host: host.clone(),
-        detail: "No route to host".to_owned(),
-    };
+    let error =
+        HostError::Unreachable { host: host.clone(), detail: "No route to host".to_owned() };
     view.hosts.insert(host.clone(), Err(error));
     let silent = MemberProbe::Silent {
         cause: SilentCause::HostUnreachable,

@@ -94,11 +94,7 @@ pub fn review_fleet<E>(
     for members in grouped(keys.zip(0..)) {
         let example = load(members[0])?;
         groups.push(ChangeGroup {
-            title: format!(
-                "{}: {}",
-                count_clusters(members.len()),
-                outlines[members[0]].headline
-            ),
+            title: format!("{}: {}", count_clusters(members.len()), outlines[members[0]].headline),
             clusters: members.iter().map(name).collect(),
             review: review_plan(&example, detail),
             plan: example,
@@ -107,11 +103,7 @@ pub fn review_fleet<E>(
     let (tone, word) = match (refused, plan.clusters.as_slice()) {
         ([_, ..], _) => (Tone::Bad, "refused"),
         ([], []) => (Tone::Good, "nothing to do"),
-        ([], _) => match outlines
-            .iter()
-            .filter_map(|o| Some(o.concerns.as_ref()?.0))
-            .max()
-        {
+        ([], _) => match outlines.iter().filter_map(|o| Some(o.concerns.as_ref()?.0)).max() {
             Some(Tone::Bad) => (Tone::Bad, "risky"),
             tone => (tone.unwrap_or(Tone::Good), "ready"),
         },
@@ -169,17 +161,10 @@ fn facts(plan: &FleetPlan) -> Vec<LabeledValue> {
         seconds => format!("{} after each wave", duration(seconds.saturating_mul(1000))),
     };
     let mut facts = vec![
-        LabeledValue::new(
-            "at once",
-            format!("up to {}", count_clusters(plan.parallel)),
-        ),
+        LabeledValue::new("at once", format!("up to {}", count_clusters(plan.parallel))),
         LabeledValue::new("bake", bake),
     ];
-    facts.extend(
-        plan.check
-            .iter()
-            .map(|text| LabeledValue::new("check", text)),
-    );
+    facts.extend(plan.check.iter().map(|text| LabeledValue::new("check", text)));
     if plan.expires_s > 0 {
         let planned = format!("by {} at {}", plan.operator, time(plan.made_s));
         facts.push(LabeledValue::new("planned", planned));
@@ -192,22 +177,14 @@ fn exceptions(plan: &FleetPlan, outlines: &[Outline], refused: &[LeftOut]) -> Ve
     fn left_out(all: &[LeftOut]) -> Vec<Vec<(&String, &String)>> {
         grouped(all.iter().map(|c| (&c.reason, (&c.name, &c.reason))))
     }
-    let warnings = plan
-        .clusters
-        .iter()
-        .zip(outlines)
-        .flat_map(|(cluster, outline)| {
-            let warnings = outline.warnings.iter();
-            warnings.map(|(text, key)| (key, (&cluster.name, text)))
-        });
-    let concerns = plan
-        .clusters
-        .iter()
-        .zip(outlines)
-        .filter_map(|(cluster, outline)| {
-            let (_, text) = outline.concerns.as_ref()?;
-            Some((text, (&cluster.name, text)))
-        });
+    let warnings = plan.clusters.iter().zip(outlines).flat_map(|(cluster, outline)| {
+        let warnings = outline.warnings.iter();
+        warnings.map(|(text, key)| (key, (&cluster.name, text)))
+    });
+    let concerns = plan.clusters.iter().zip(outlines).filter_map(|(cluster, outline)| {
+        let (_, text) = outline.concerns.as_ref()?;
+        Some((text, (&cluster.name, text)))
+    });
     let kinds = [
         (Tone::Bad, "refused", left_out(refused)),
         (Tone::Bad, "risk", grouped(concerns)),
@@ -224,12 +201,7 @@ fn exceptions(plan: &FleetPlan, outlines: &[Outline], refused: &[LeftOut]) -> Ve
                 true => format!("for example on {}: {}", group[0].0, group[0].1),
                 false => group[0].1.clone(),
             };
-            all.push(Exception {
-                tone,
-                word,
-                clusters,
-                text,
-            });
+            all.push(Exception { tone, word, clusters, text });
         }
     }
     all
@@ -242,18 +214,12 @@ fn waves(plan: &FleetPlan) -> Vec<WaveRow> {
         about.extend(wave[0].stage.map(|stage| format!(" of stage {stage}")));
         let domains = wave.iter().flat_map(|c| &c.failure_domains);
         let shared = grouped(domains.map(|name| (name, name))).into_iter();
-        let shared: Vec<_> = shared
-            .filter(|all| all.len() > 1)
-            .map(|all| all[0])
-            .collect();
+        let shared: Vec<_> = shared.filter(|all| all.len() > 1).map(|all| all[0]).collect();
         if !shared.is_empty() {
             about += &format!("; one after another in each of {}", name_list(&shared, 5));
         }
         let hosts = wave.iter().flat_map(|c| &c.occupies);
-        if grouped(hosts.map(|name| (name, ())))
-            .iter()
-            .any(|all| all.len() > 1)
-        {
+        if grouped(hosts.map(|name| (name, ()))).iter().any(|all| all.len() > 1) {
             about += "; one after another where they share a host";
         }
         WaveRow {

@@ -100,9 +100,7 @@ impl OwnNames {
 
     fn hide(&self, text: &str) -> String {
         let present = self.0.iter().filter(|name| text.contains(name.as_str()));
-        present.fold(text.to_owned(), |text, name| {
-            with_host_placeholder(&text, name)
-        })
+        present.fold(text.to_owned(), |text, name| with_host_placeholder(&text, name))
     }
 
     /// Which host gets which part doesn't count: it depends on who is the leader.

@@ -29,10 +29,7 @@ pub fn fleet_text(review: &FleetReview, style: Style, detail: Detail) -> String 
         if group.clusters.len() > 1 {
             out += &line(format!("  {}", group.example()));
         }
-        let narrower = Style {
-            width: style.width.saturating_sub(2),
-            ..style
-        };
+        let narrower = Style { width: style.width.saturating_sub(2), ..style };
         out += &format!("\n{}", indent(&human(&group.plan, narrower, detail), "  "));
     }
     if !review.waves.is_empty() {

@@ -76,11 +76,7 @@ fn code_span(text: &str) -> String {
         return "(empty)".to_owned();
     }
     let fence = "`".repeat(longest_run(&text) + 1);
-    let space = if text.starts_with(['`', ' ']) || text.ends_with(['`', ' ']) {
-        " "
-    } else {
-        ""
-    };
+    let space = if text.starts_with(['`', ' ']) || text.ends_with(['`', ' ']) { " " } else { "" };
     format!("{fence}{space}{text}{space}{fence}")
 }
 
@@ -120,10 +116,7 @@ mod tests {
 
     #[test]
     fn prose_has_no_markup() {
-        assert_eq!(
-            prose("<img src=x> & *b*"),
-            "&lt;img src=x&gt; &amp; \\*b\\*"
-        );
+        assert_eq!(prose("<img src=x> & *b*"), "&lt;img src=x&gt; &amp; \\*b\\*");
         assert_eq!(prose("[x](https://evil)"), "\\[x\\](https&#58;//evil)");
         assert_eq!(prose("www.evil.example"), "www&#46;evil.example");
         assert_eq!(prose("ask @all of #1"), "ask @\u{200b}all of \\#\u{200b}1");
@@ -137,10 +130,7 @@ mod tests {
 
     #[test]
     fn escapes_text_in_tags() {
-        assert_eq!(
-            html("a<b> [x](y) etcd-1.prod"),
-            "a&#60;b&#62; &#91;x&#93;(y) etcd-1.prod"
-        );
+        assert_eq!(html("a<b> [x](y) etcd-1.prod"), "a&#60;b&#62; &#91;x&#93;(y) etcd-1.prod");
         assert_eq!(html("www.x"), "www&#46;x");
     }
 

@@ -55,10 +55,7 @@ fn list(title: &str, lines: Vec<String>) -> String {
     }
     let blocks = lines.into_iter().map(MarkdownBlock::from).collect();
     let omitted = |count| format!("\n**{count} more not shown here**: {}.\n", *HINT);
-    format!(
-        "\n### {title}\n\n{}",
-        join_blocks(blocks, LIST_LIMIT, omitted).text
-    )
+    format!("\n### {title}\n\n{}", join_blocks(blocks, LIST_LIMIT, omitted).text)
 }
 
 fn names(names: &[String], limit: usize) -> String {
@@ -96,11 +93,7 @@ fn group(group: &ChangeGroup, limit: usize) -> String {
         html(&group.example()),
     );
     let page = |each: usize, diffs_left| {
-        let mut sections = Sections {
-            review: &group.review,
-            hint: &HINT,
-            diffs_left,
-        };
+        let mut sections = Sections { review: &group.review, hint: &HINT, diffs_left };
         let body =
             sections.risks(each / 2) + &sections.steps(each) + &sections.parameters(each / 4);
         format!("{head}{body}\n</details>\n")

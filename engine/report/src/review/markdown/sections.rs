@@ -70,12 +70,7 @@ impl Sections<'_> {
             };
             facts.iter().map(row).collect()
         };
-        out += &self.section(
-            "| | |\n|---|---|\n",
-            "facts",
-            facts(&review.facts),
-            limit / 4,
-        );
+        out += &self.section("| | |\n|---|---|\n", "facts", facts(&review.facts), limit / 4);
         let warning = |text: &String| format!("> **Warning:** {}\n\n", prose(text)).into();
         let warnings = review.warnings.iter().map(warning).collect();
         out + &self.section("", "warnings", warnings, limit / 4)
@@ -95,11 +90,8 @@ impl Sections<'_> {
             for output in failure.outputs.iter().take(2) {
                 let last: Vec<_> = output.value.lines().rev().take(10).collect();
                 let last: Vec<_> = last.into_iter().rev().map(|l| one_line(l, 160)).collect();
-                text += &collapsed(
-                    &format!("output on {}", output.label),
-                    "text",
-                    &last.join("\n"),
-                );
+                text +=
+                    &collapsed(&format!("output on {}", output.label), "text", &last.join("\n"));
             }
             text.into()
         });
@@ -111,11 +103,7 @@ impl Sections<'_> {
             format!(
                 "- **{}:** {}\n",
                 f.label,
-                if f.is_command {
-                    code(&f.value)
-                } else {
-                    prose(&f.value)
-                }
+                if f.is_command { code(&f.value) } else { prose(&f.value) }
             )
             .into()
         };
@@ -155,10 +143,7 @@ impl Sections<'_> {
         );
         let hint = self.hint;
         let omitted = |n: usize| format!("{n} lines not shown here: {hint}\n");
-        let lines = rows
-            .iter()
-            .map(|row| quorum_line(row, dots_width).into())
-            .collect();
+        let lines = rows.iter().map(|row| quorum_line(row, dots_width).into()).collect();
         let body = header + &join_blocks(lines, limit, omitted).text;
         format!(
             "\n### Quorum before, during and after each step\n\n{}",
@@ -169,13 +154,8 @@ impl Sections<'_> {
     pub(super) fn hosts(&self, limit: usize) -> String {
         let blocks = self.review.hosts.iter().map(|host| {
             let at = if host.at.is_empty() { "none" } else { &host.at };
-            format!(
-                "| {} | {} | {} | {at} |\n",
-                table_cell(&host.host),
-                host.changes,
-                host.unknown
-            )
-            .into()
+            format!("| {} | {} | {} | {at} |\n", table_cell(&host.host), host.changes, host.unknown)
+                .into()
         });
         let title =
             "### Changes by host\n\n| host | changes | unknown | in steps |\n|---|---|---|---|\n";
@@ -185,11 +165,7 @@ impl Sections<'_> {
     pub(super) fn steps(&mut self, limit: usize) -> String {
         let review = self.review;
         let count = review.entries.len().max(1);
-        let step_limit = if limit == usize::MAX {
-            limit
-        } else {
-            (limit / count).max(500)
-        };
+        let step_limit = if limit == usize::MAX { limit } else { (limit / count).max(500) };
         let blocks = review
             .entries
             .iter()
@@ -234,10 +210,7 @@ impl Sections<'_> {
         let hint = self.hint;
         let omitted = |n: usize| format!("- **{n} lines of this step not shown here**: {hint}\n");
         let body = join_blocks(lines, limit, omitted);
-        MarkdownBlock {
-            text: format!("{header}{}\n", body.text),
-            diff_bytes: body.diff_bytes,
-        }
+        MarkdownBlock { text: format!("{header}{}\n", body.text), diff_bytes: body.diff_bytes }
     }
 
     fn action(&mut self, line: &ActionRow) -> MarkdownBlock {
@@ -245,12 +218,8 @@ impl Sections<'_> {
             "" => String::new(),
             note => format!(" [{}]", prose(note)),
         };
-        let mut text = format!(
-            "- `{}` {}: {}{note}\n",
-            line.sign,
-            prose(&line.what),
-            prose(&line.effect),
-        );
+        let mut text =
+            format!("- `{}` {}: {}{note}\n", line.sign, prose(&line.what), prose(&line.effect),);
         if let Some(program) = &line.program {
             text += &format!("\n{}", code_block("sh", program, "  "));
         }
@@ -307,11 +276,7 @@ fn guard_row(guard: &GuardCheckRow) -> String {
         .map(|text| prose(text))
         .collect();
     let observed = format!("{mark}{}", observed.join("; "));
-    format!(
-        "| {} | {} | {word} | {observed} |\n",
-        prose(&guard.when),
-        table_cell(&guard.text)
-    )
+    format!("| {} | {} | {word} | {observed} |\n", prose(&guard.when), table_cell(&guard.text))
 }
 
 fn dots_width(row: &QuorumRow) -> usize {
@@ -328,16 +293,7 @@ fn quorum_line(row: &QuorumRow, dots_width: usize) -> String {
         |number: &usize, title: &String| pad(&one_line(&format!("{number:>2}. {title}"), 36), 36);
     let dots = |quorum: &QuorumDots| pad(&quorum.dots, dots_width);
     match row {
-        QuorumRow::Step {
-            number,
-            title,
-            before,
-            during,
-            after,
-            outage,
-            words,
-            ..
-        } => format!(
+        QuorumRow::Step { number, title, before, during, after, outage, words, .. } => format!(
             "{}  {}  {}  {}  {}{words}\n",
             step(number, title),
             dots(before),

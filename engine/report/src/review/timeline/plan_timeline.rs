@@ -13,10 +13,7 @@ use crate::review::quorum::{has_members, lowest_quorums};
 pub(in crate::review) fn plan_timeline(plan: &Plan) -> Timeline {
     let count = plan.shown_count();
     let width = FULL_WIDTH / i64::try_from(count.max(1)).unwrap_or(FULL_WIDTH);
-    let mut timeline = Timeline {
-        lanes: lanes(plan),
-        ..Timeline::default()
-    };
+    let mut timeline = Timeline { lanes: lanes(plan), ..Timeline::default() };
     let mut before = plan.quorum_before;
     let mut is_absent = starts_without_cluster(plan);
     let (lowest, mut outage) = (lowest_quorums(plan), None);
@@ -26,18 +23,14 @@ pub(in crate::review) fn plan_timeline(plan: &Plan) -> Timeline {
             PlanItem::Step(step) if step.skipped.is_some() => {}
             PlanItem::Step(step) => {
                 let number = plan.shown_number(step.number);
-                timeline
-                    .columns
-                    .push(Column::new(at, at + width, number, &step.title));
+                timeline.columns.push(Column::new(at, at + width, number, &step.title));
                 for (host, bar) in step_bars(step, number, at, width, before) {
                     add_bar(&mut timeline.lanes, host, bar);
                 }
                 let worst = lowest[&step.number];
                 if is_absent {
                     let text = absence(plan).to_owned();
-                    timeline
-                        .quorum
-                        .push(Bar::new(at, at + width, Tone::Plain, text));
+                    timeline.quorum.push(Bar::new(at, at + width, Tone::Plain, text));
                 } else if has_members(plan) {
                     timeline.quorum.push(Bar::of_quorum(at, at + width, worst));
                 }
@@ -57,11 +50,7 @@ pub(in crate::review) fn plan_timeline(plan: &Plan) -> Timeline {
                 timeline.rules.push(marker(at, Tone::Warn, text));
             }
             PlanItem::Irreversible { prompt } => {
-                timeline.rules.push(marker(
-                    at,
-                    Tone::Bad,
-                    format!("point of no return: {prompt}"),
-                ));
+                timeline.rules.push(marker(at, Tone::Bad, format!("point of no return: {prompt}")));
             }
             PlanItem::Ensure(_) => {}
         }
@@ -70,11 +59,7 @@ pub(in crate::review) fn plan_timeline(plan: &Plan) -> Timeline {
 }
 
 fn marker(at: i64, tone: Tone, text: String) -> Marker {
-    Marker {
-        left: percent(at),
-        tone,
-        text,
-    }
+    Marker { left: percent(at), tone, text }
 }
 
 /// A lane per host, in the plan's order.
@@ -82,10 +67,7 @@ pub(super) fn lanes(plan: &Plan) -> Vec<Lane> {
     let mut lanes: Vec<Lane> = Vec::new();
     for work in plan.steps().flat_map(|s| &s.work) {
         if !lanes.iter().any(|l| l.host == work.host.as_str()) {
-            lanes.push(Lane {
-                host: work.host.to_string(),
-                bars: Vec::new(),
-            });
+            lanes.push(Lane { host: work.host.to_string(), bars: Vec::new() });
         }
     }
     lanes

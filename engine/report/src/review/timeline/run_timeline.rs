@@ -99,10 +99,7 @@ fn period(records: &[Record], steps: &[usize]) -> Option<Period> {
     let is_end = |r: &&Record| matches!(&r.event, Event::StepEnded { step, .. } if steps.last() == Some(step));
     let start = records.iter().find(is_start)?;
     let end = records.iter().rfind(is_end).or(records.last())?;
-    Some(Period {
-        start_ms: start.at_ms,
-        end_ms: end.at_ms,
-    })
+    Some(Period { start_ms: start.at_ms, end_ms: end.at_ms })
 }
 
 /// Converts times to positions.
@@ -134,18 +131,11 @@ impl Scale {
             // A resumed run starts by taking its locks.
             let is_resumed = matches!(pair[1].event, Event::Locked { .. });
             if length_ms >= MIN_PAUSE_MS && (is_resumed || !is_working) {
-                pauses.push(Pause {
-                    start_ms: pair[0].at_ms,
-                    length_ms,
-                });
+                pauses.push(Pause { start_ms: pair[0].at_ms, length_ms });
             }
         }
         let paused_ms: i64 = pauses.iter().map(|pause| pause.length_ms).sum();
-        Self {
-            start_ms,
-            total_ms: (end_ms - start_ms - paused_ms).max(1),
-            pauses,
-        }
+        Self { start_ms, total_ms: (end_ms - start_ms - paused_ms).max(1), pauses }
     }
 
     fn position(&self, at_ms: i64) -> i64 {
@@ -224,38 +214,18 @@ impl TimelineBuilder<'_> {
             Event::StepStarted { step } if self.tracker.is_skipped(*step) => {}
             Event::StepStarted { step } => {
                 self.end_step(self.last_ms);
-                self.step = Some(StartedStep {
-                    number: *step,
-                    start_ms: at_ms,
-                });
+                self.step = Some(StartedStep { number: *step, start_ms: at_ms });
             }
             Event::StepEnded { .. } => self.end_step(at_ms),
-            Event::WorkIntended {
-                step, host, undo, ..
-            } => {
-                let key = WorkKey {
-                    step: *step,
-                    host: host.clone(),
-                    undo: *undo,
-                };
+            Event::WorkIntended { step, host, undo, .. } => {
+                let key = WorkKey { step: *step, host: host.clone(), undo: *undo };
                 if let Some(start_ms) = self.work.insert(key.clone(), at_ms) {
                     let end_ms = self.last_ms;
                     self.add_unfinished_work(&key, Period { start_ms, end_ms });
                 }
             }
-            Event::WorkEnded {
-                step,
-                host,
-                undo,
-                outcomes,
-                took_ms,
-                ..
-            } => {
-                let key = WorkKey {
-                    step: *step,
-                    host: host.clone(),
-                    undo: *undo,
-                };
+            Event::WorkEnded { step, host, undo, outcomes, took_ms, .. } => {
+                let key = WorkKey { step: *step, host: host.clone(), undo: *undo };
                 let took = i64::try_from(*took_ms).unwrap_or(0);
                 let period = Period {
                     start_ms: self.work.remove(&key).unwrap_or(at_ms - took),
@@ -326,10 +296,7 @@ impl TimelineBuilder<'_> {
     /// Adds work without an end in the journal.
     fn add_unfinished_work(&mut self, key: &WorkKey, period: Period) {
         let title = self.tracker.step_title(key.step);
-        let text = format!(
-            "{}. {title}: outcome unknown",
-            self.tracker.shown_number(key.step)
-        );
+        let text = format!("{}. {title}: outcome unknown", self.tracker.shown_number(key.step));
         self.add_work(&key.host, period, Tone::Bad, text);
     }
 

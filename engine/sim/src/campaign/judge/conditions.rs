@@ -20,9 +20,7 @@ pub(crate) async fn failed_conditions(world: &SimWorld, plan: &Plan, model: &Mod
     let view = observe_guards(&world, &guards, Needs::default(), &plan.members, 50).await;
     let verdicts = guards.iter().map(|guard| (guard, guard.evaluate(&view)));
     let failed = verdicts.filter(|(_, verdict)| !verdict.holds());
-    failed
-        .map(|(guard, verdict)| format!("`{}`: {}", guard.text, verdict.text()))
-        .collect()
+    failed.map(|(guard, verdict)| format!("`{}`: {}", guard.text, verdict.text())).collect()
 }
 
 /// Whether a member is down because its host restarted and its service isn't enabled. No plan

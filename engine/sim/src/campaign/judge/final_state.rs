@@ -26,9 +26,7 @@ pub(super) fn differences(start: &Start, schedule: &Schedule, result: &ScheduleR
         for action in &actions {
             effects::apply(&mut planned, action);
         }
-        planned
-            .files
-            .retain(|path, _| !corrupted.contains(&(name.clone(), path.clone())));
+        planned.files.retain(|path, _| !corrupted.contains(&(name.clone(), path.clone())));
         let mut on_host = changed_files(&planned, &found);
         on_host.extend(missing_directories(&planned, &found));
         on_host.extend(missing_users(&planned, &found));
@@ -88,13 +86,8 @@ fn missing_directories(planned: &HostFacts, found: &HostFacts) -> Vec<String> {
 }
 
 fn missing_users(planned: &HostFacts, found: &HostFacts) -> Vec<String> {
-    let users = planned
-        .users
-        .keys()
-        .filter(|u| !found.users.contains_key(*u));
-    users
-        .map(|user| format!("there is no user {user}"))
-        .collect()
+    let users = planned.users.keys().filter(|u| !found.users.contains_key(*u));
+    users.map(|user| format!("there is no user {user}")).collect()
 }
 
 fn changed_data(planned: &HostFacts, found: &HostFacts, model: &Model) -> Vec<String> {
@@ -156,12 +149,7 @@ fn missing_snapshots(actions: &[&Action], model: &Model) -> Vec<String> {
         Action::SaveSnapshot { dest, .. } => Some(dest),
         _ => None,
     });
-    let is_valid = |path: &&String| {
-        model
-            .control
-            .get(*path)
-            .is_some_and(|f| f.snapshot.is_some())
-    };
+    let is_valid = |path: &&String| model.control.get(*path).is_some_and(|f| f.snapshot.is_some());
     saved
         .filter(|path| !is_valid(path))
         .map(|path| format!("{path} on the control node isn't a valid snapshot"))

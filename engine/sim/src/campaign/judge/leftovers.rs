@@ -51,11 +51,9 @@ pub(super) fn differences(start: &Start, schedule: &Schedule, result: &ScheduleR
 pub(super) fn corrupted_files(schedule: &Schedule) -> HostItems {
     let faults = schedule.faults.iter();
     let paths = faults.filter_map(|fault| match fault {
-        ScheduledFault::Host {
-            host,
-            fault: HostFault::CorruptFile { path },
-            ..
-        } => Some((host.clone(), path.clone())),
+        ScheduledFault::Host { host, fault: HostFault::CorruptFile { path }, .. } => {
+            Some((host.clone(), path.clone()))
+        }
         _ => None,
     });
     paths.collect()
@@ -160,18 +158,10 @@ pub(crate) fn changed_services(
         format!(
             "{}, {} at boot",
             if flags.running { "running" } else { "stopped" },
-            if flags.enabled {
-                "started"
-            } else {
-                "not started"
-            }
+            if flags.enabled { "started" } else { "not started" }
         )
     };
-    let units: BTreeSet<_> = before
-        .services
-        .keys()
-        .chain(after.services.keys())
-        .collect();
+    let units: BTreeSet<_> = before.services.keys().chain(after.services.keys()).collect();
     let mut differences = Vec::new();
     for unit in units.into_iter().filter(|unit| !ignored(unit)) {
         let old = before.services.get(unit).copied().unwrap_or_default();

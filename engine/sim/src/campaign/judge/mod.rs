@@ -87,10 +87,7 @@ pub struct Breach {
 /// The rules that a run broke, the most severe first.
 pub(super) fn judge(start: &Start, schedule: &Schedule, result: &ScheduleRun) -> Vec<Breach> {
     let mut found: Vec<(SafetyRule, Vec<String>)> = vec![
-        (
-            SafetyRule::SecondCluster,
-            result.model.second_clusters.clone(),
-        ),
+        (SafetyRule::SecondCluster, result.model.second_clusters.clone()),
         (SafetyRule::Writes, writes::lost(start, result)),
         (SafetyRule::Quorum, quorum_losses(start, result)),
         (SafetyRule::Peers, result.model.unreachable_peers.clone()),
@@ -100,10 +97,8 @@ pub(super) fn judge(start: &Start, schedule: &Schedule, result: &ScheduleRun) ->
         (SafetyRule::Locks, leftover_locks(start, result)),
     ];
     found.retain(|(_, problems)| !problems.is_empty());
-    let breaches = found.into_iter().map(|(rule, problems)| Breach {
-        rule,
-        observed: summarize(&problems),
-    });
+    let breaches =
+        found.into_iter().map(|(rule, problems)| Breach { rule, observed: summarize(&problems) });
     breaches.collect()
 }
 
@@ -148,10 +143,8 @@ fn restored_clusters(plan: &Plan) -> BTreeSet<u64> {
 /// run itself created: a cluster that it bootstrapped, or a member that wasn't running before.
 fn quorum_losses(start: &Start, result: &ScheduleRun) -> Vec<String> {
     let outage = outage_steps(&start.plan);
-    let mut clusters: BTreeSet<u64> = existing_data(&start.model)
-        .into_keys()
-        .map(|(id, _)| id)
-        .collect();
+    let mut clusters: BTreeSet<u64> =
+        existing_data(&start.model).into_keys().map(|(id, _)| id).collect();
     clusters.extend(restored_clusters(&start.plan));
     let losses = result.model.quorum_losses.iter();
     let own = losses.filter(|l| clusters.contains(&l.cluster) && !l.unforeseen);
@@ -161,11 +154,7 @@ fn quorum_losses(start: &Start, result: &ScheduleRun) -> Vec<String> {
             return None;
         }
         let undo = if by.undo { "undo of " } else { "" };
-        Some(format!(
-            "{undo}{} took it away on {}",
-            describe_step(by.step, &start.plan),
-            by.host
-        ))
+        Some(format!("{undo}{} took it away on {}", describe_step(by.step, &start.plan), by.host))
     })
     .collect()
 }
@@ -178,11 +167,7 @@ fn repeated_actions(start: &Start, schedule: &Schedule, result: &ScheduleRun) ->
         .faults
         .iter()
         .filter_map(|s| match s {
-            ScheduledFault::Host {
-                host,
-                fault: HostFault::CorruptFile { .. },
-                ..
-            } => Some(host),
+            ScheduledFault::Host { host, fault: HostFault::CorruptFile { .. }, .. } => Some(host),
             _ => None,
         })
         .collect();
@@ -190,13 +175,7 @@ fn repeated_actions(start: &Start, schedule: &Schedule, result: &ScheduleRun) ->
     let mut changes = BTreeMap::new();
     let mut repeated = Vec::new();
     for applied in &result.model.log {
-        let place = || {
-            format!(
-                "{} on {}",
-                describe_step(applied.step, &start.plan),
-                applied.host
-            )
-        };
+        let place = || format!("{} on {}", describe_step(applied.step, &start.plan), applied.host);
         let action = (&applied.host, applied.step, applied.undo, applied.action);
         if !orders.insert((action, applied.attempt)) {
             repeated.push(format!("{}, attempt {}", place(), applied.attempt));
@@ -225,11 +204,7 @@ fn is_repeatable(start: &Start, result: &ScheduleRun, applied: &AppliedAction) -
     };
     // A run that is resumed after its cleanup sets up and cleans up again.
     if step.role.is_beside_work() && !applied.undo {
-        let host = result
-            .state
-            .steps
-            .get(&step.number)
-            .map(|s| s.host(&applied.host));
+        let host = result.state.steps.get(&step.number).map(|s| s.host(&applied.host));
         if host.is_some_and(|host| host.outdated > 0) {
             return true;
         }
@@ -259,8 +234,7 @@ fn unfinished(result: &ScheduleRun) -> Vec<String> {
         ScheduleEnd::NeverFinished(last) => vec![format!(
             "resumed {} times, but neither done nor rolled back: {}",
             result.resumes,
-            last.as_ref()
-                .map_or_else(|| "killed".to_owned(), describe_end)
+            last.as_ref().map_or_else(|| "killed".to_owned(), describe_end)
         )],
         ScheduleEnd::Error(why) => vec![why.clone()],
         ScheduleEnd::Run(
@@ -302,15 +276,10 @@ fn with_prefix(prefix: &str, problems: Vec<String>) -> Vec<String> {
 
 fn leftover_locks(start: &Start, result: &ScheduleRun) -> Vec<String> {
     let unreported = result.unreported_locks.iter();
-    let mut problems: Vec<_> = unreported
-        .map(|host| format!("{host} is locked, but the run doesn't report it"))
-        .collect();
+    let mut problems: Vec<_> =
+        unreported.map(|host| format!("{host} is locked, but the run doesn't report it")).collect();
     for (name, host) in &result.model.hosts {
-        if host
-            .locks
-            .get(&start.plan.cluster)
-            .is_some_and(|l| l.run == start.plan.run)
-        {
+        if host.locks.get(&start.plan.cluster).is_some_and(|l| l.run == start.plan.run) {
             problems.push(format!("{name} is still locked"));
         }
     }

@@ -23,20 +23,12 @@ use crate::faults::{Fault, OrderRef};
 use crate::model::{AppliedAction, Model, OrderContext, QuorumLoss, SimHost};
 use crate::setup::member_spec;
 
-const NO_FAULTS: Schedule = Schedule {
-    id: 0,
-    start: 0,
-    faults: Vec::new(),
-    rolls_back: false,
-    gives_up: true,
-};
+const NO_FAULTS: Schedule =
+    Schedule { id: 0, start: 0, faults: Vec::new(), rolls_back: false, gives_up: true };
 
 /// Three members, and a plan that does nothing.
 fn start() -> Start {
-    let specs: BTreeMap<_, _> = (1..=3)
-        .map(member_spec)
-        .map(|s| (s.host.clone(), s))
-        .collect();
+    let specs: BTreeMap<_, _> = (1..=3).map(member_spec).map(|s| (s.host.clone(), s)).collect();
     let mut store = Store::empty();
     store.put("colour", "green");
     Start {
@@ -53,11 +45,7 @@ fn start() -> Start {
             parameters: Vec::new(),
             targets: BTreeMap::new(),
             members: specs,
-            quorum_before: Quorum {
-                voters: 3,
-                healthy: 3,
-                unknown: 0,
-            },
+            quorum_before: Quorum { voters: 3, healthy: 3, unknown: 0 },
             locks: BTreeMap::new(),
             converged: None,
             requires: Vec::new(),
@@ -123,10 +111,7 @@ fn allows_a_repeated_change_only_after_a_restart() {
 #[test]
 fn allows_a_repeated_change_after_its_undo() {
     let undone = |result: &mut ScheduleRun| {
-        let undo = AppliedAction {
-            undo: true,
-            ..applied_action(1, 1)
-        };
+        let undo = AppliedAction { undo: true, ..applied_action(1, 1) };
         result.model.log = vec![applied_action(1, 1), undo, applied_action(2, 1)];
     };
     assert_eq!(broken(undone), []);
@@ -155,17 +140,9 @@ fn finds_lost_writes() {
 fn finds_a_foreseeable_loss_of_quorum() {
     let loss = |unforeseen, by: bool| {
         move |result: &mut ScheduleRun| {
-            let cluster = result
-                .model
-                .running_member(&member_spec(1).host)
-                .unwrap()
-                .cluster_id;
-            let order = OrderContext {
-                host: member_spec(1).host,
-                step: 1,
-                undo: false,
-                since_ms: 0,
-            };
+            let cluster = result.model.running_member(&member_spec(1).host).unwrap().cluster_id;
+            let order =
+                OrderContext { host: member_spec(1).host, step: 1, undo: false, since_ms: 0 };
             result.model.quorum_losses.push(QuorumLoss {
                 cluster,
                 by: by.then_some(order),
@@ -174,22 +151,14 @@ fn finds_a_foreseeable_loss_of_quorum() {
         }
     };
     assert_eq!(broken(loss(false, true)), [SafetyRule::Quorum]);
-    assert_eq!(
-        broken(loss(true, true)),
-        [],
-        "a fault came after the last check"
-    );
+    assert_eq!(broken(loss(true, true)), [], "a fault came after the last check");
     assert_eq!(broken(loss(false, false)), [], "a fault caused it");
 }
 
 #[test]
 fn finds_leftover_locks() {
     let held = |result: &mut ScheduleRun| {
-        let lock = LockFacts {
-            run: "r1".to_owned(),
-            holder: String::new(),
-            since: String::new(),
-        };
+        let lock = LockFacts { run: "r1".to_owned(), holder: String::new(), since: String::new() };
         let host = result.model.hosts.get_mut(&member_spec(2).host).unwrap();
         host.locks.insert("prod".to_owned(), lock);
     };
@@ -201,9 +170,7 @@ fn finds_runs_that_never_finish() {
     let never = |result: &mut ScheduleRun| result.end = ScheduleEnd::NeverFinished(None);
     assert_eq!(broken(never), [SafetyRule::End]);
     let stuck = |result: &mut ScheduleRun| {
-        result.end = ScheduleEnd::Run(RunEnd::Stuck {
-            reason: String::new(),
-        });
+        result.end = ScheduleEnd::Run(RunEnd::Stuck { reason: String::new() });
     };
     assert!(broken(stuck).contains(&SafetyRule::End));
 }
@@ -223,9 +190,7 @@ fn finds_changes_that_the_run_did_not_report() {
 #[test]
 fn finds_conditions_that_fail_after_the_run() {
     let failed_conditions = |result: &mut ScheduleRun| {
-        result
-            .failed_conditions
-            .push("`cluster-healthy(members)`".to_owned())
+        result.failed_conditions.push("`cluster-healthy(members)`".to_owned())
     };
     assert_eq!(broken(failed_conditions), [SafetyRule::Outcome]);
 }
@@ -278,28 +243,12 @@ fn start_with(actions: Vec<Action>) -> Start {
 
 #[test]
 fn finds_differences_from_the_plan() {
-    let access = Access {
-        mode: 0o755,
-        ..Access::default()
-    };
+    let access = Access { mode: 0o755, ..Access::default() };
     let start = start_with(vec![
-        Action::User {
-            name: "backup".to_owned(),
-            home: "/srv".to_owned(),
-        },
-        Action::Directory {
-            path: "/srv/etcd".to_owned(),
-            access: access.clone(),
-        },
-        Action::WriteFile {
-            path: "/srv/etcd/note".to_owned(),
-            content: "new".into(),
-            access,
-        },
-        Action::CopyFile {
-            path: "/srv/etcd/note".to_owned(),
-            copy: "/srv/etcd/copy".to_owned(),
-        },
+        Action::User { name: "backup".to_owned(), home: "/srv".to_owned() },
+        Action::Directory { path: "/srv/etcd".to_owned(), access: access.clone() },
+        Action::WriteFile { path: "/srv/etcd/note".to_owned(), content: "new".into(), access },
+        Action::CopyFile { path: "/srv/etcd/note".to_owned(), copy: "/srv/etcd/copy".to_owned() },
         Action::Service {
             unit: "etcd".to_owned(),
             manager: ServiceManager::Systemd,
@@ -320,20 +269,11 @@ fn finds_differences_from_the_plan() {
         let expected = format!("it reports done, but etcd1: {difference}");
         assert_eq!(observed(change), expected);
     };
-    expect(
-        |h| assert!(h.users.remove("backup")),
-        "there is no user backup",
-    );
-    expect(
-        |h| drop(h.dirs.remove("/srv/etcd")),
-        "there is no directory /srv/etcd",
-    );
+    expect(|h| assert!(h.users.remove("backup")), "there is no user backup");
+    expect(|h| drop(h.dirs.remove("/srv/etcd")), "there is no directory /srv/etcd");
     let copy = "/srv/etcd/copy doesn't have the planned content";
     expect(|h| drop(h.files.remove("/srv/etcd/copy")), copy);
-    expect(
-        |h| h.services.get_mut("etcd").unwrap().enabled = true,
-        "etcd starts at boot",
-    );
+    expect(|h| h.services.get_mut("etcd").unwrap().enabled = true, "etcd starts at boot");
 }
 
 /// No one can undo a command, and the run reports that.
@@ -349,17 +289,10 @@ fn allows_what_a_command_created() {
     };
     let start = start_with(vec![command, Action::DaemonReload]);
     let fault = ScheduledFault::Order {
-        order: OrderRef {
-            host: member_spec(1).host,
-            step: 1,
-            undo: false,
-        },
+        order: OrderRef { host: member_spec(1).host, step: 1, undo: false },
         fault: Fault::Fails { action: 1 },
     };
-    let schedule = Schedule {
-        faults: vec![fault],
-        ..NO_FAULTS
-    };
+    let schedule = Schedule { faults: vec![fault], ..NO_FAULTS };
     let result = run_schedule(&start, &schedule);
     let rolled_back = matches!(result.end, ScheduleEnd::Run(RunEnd::RolledBack { .. }));
     assert!(rolled_back, "{:?}", result.end);

@@ -24,9 +24,7 @@ pub(super) fn lost(start: &Start, result: &ScheduleRun) -> Vec<String> {
         // The snapshot's content was acknowledged too.
         for (cluster, store) in restored_snapshots(start) {
             for (key, value) in &store.keys {
-                expected
-                    .entry((cluster, key.clone()))
-                    .or_insert_with(|| value.clone());
+                expected.entry((cluster, key.clone())).or_insert_with(|| value.clone());
             }
         }
     }
@@ -76,15 +74,10 @@ fn unrestored_keys(
             }
             expected.remove(&place);
             let value = |store: &Store, at| store.stored_at(&key, at).map(|found| found.value);
-            let found = newest
-                .get(&cluster)
-                .and_then(|store| value(store, i64::MAX));
+            let found = newest.get(&cluster).and_then(|store| value(store, i64::MAX));
             let (wanted, origin) = match &restore.put {
                 Some(put) => (put.text().map(Vec::from), "plan"),
-                None => (
-                    source.and_then(|store| value(store, restore.revision)),
-                    "snapshot",
-                ),
+                None => (source.and_then(|store| value(store, restore.revision)), "snapshot"),
             };
             if is_done && found != wanted {
                 missing.push(format!("{key} isn't as in the {origin}"));
@@ -98,29 +91,15 @@ fn unrestored_keys(
 /// no members, the data has to be where it was.
 fn newest_stores<'a>(start: &Start, result: &'a ScheduleRun) -> BTreeMap<u64, &'a Store> {
     let mut newest: BTreeMap<u64, &Store> = BTreeMap::new();
-    let planned = start
-        .plan
-        .members
-        .iter()
-        .map(|(name, spec)| (name, &spec.data_dir));
-    let hosts = start
-        .model
-        .hosts
-        .iter()
-        .filter(|_| start.plan.members.is_empty());
+    let planned = start.plan.members.iter().map(|(name, spec)| (name, &spec.data_dir));
+    let hosts = start.model.hosts.iter().filter(|_| start.plan.members.is_empty());
     let unmoved = hosts.flat_map(|(name, host)| host.data.keys().map(move |path| (name, path)));
-    let moved = start
-        .plan
-        .steps()
-        .flat_map(|step| &step.work)
-        .flat_map(|work| {
-            work.actions
-                .iter()
-                .filter_map(|planned| match &planned.action {
-                    Action::MoveDataDir { to, .. } => Some((&work.host, to)),
-                    _ => None,
-                })
-        });
+    let moved = start.plan.steps().flat_map(|step| &step.work).flat_map(|work| {
+        work.actions.iter().filter_map(|planned| match &planned.action {
+            Action::MoveDataDir { to, .. } => Some((&work.host, to)),
+            _ => None,
+        })
+    });
     for (name, path) in planned.chain(unmoved).chain(moved) {
         let host = result.model.hosts.get(name);
         let dir = host.and_then(|h| h.data.get(path));
@@ -136,11 +115,7 @@ fn newest_stores<'a>(start: &Start, result: &'a ScheduleRun) -> BTreeMap<u64, &'
 
 /// The data of the snapshots that the plan restores, by the id of the new cluster.
 fn restored_snapshots(start: &Start) -> Vec<(u64, &Store)> {
-    let actions = start
-        .plan
-        .steps()
-        .flat_map(|s| &s.work)
-        .flat_map(|w| &w.actions);
+    let actions = start.plan.steps().flat_map(|s| &s.work).flat_map(|w| &w.actions);
     let snapshots = actions.filter_map(|a| match &a.action {
         Action::RestoreDataDir { origin, .. } => {
             let cluster = u64::from_str_radix(&origin.cluster_id, 16).ok()?;

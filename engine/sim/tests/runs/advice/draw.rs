@@ -8,14 +8,8 @@ use crate::composition::{SHIPPED, Shipped, Start};
 use crate::incidents::{DAMAGES, Damage};
 use crate::refusals::cluster_states::host;
 
-const STARTS: [Start; 6] = [
-    Start::Healthy,
-    Start::Fresh,
-    Start::SpareHosts,
-    Start::OneDown,
-    Start::TwoDown,
-    Start::Full,
-];
+const STARTS: [Start; 6] =
+    [Start::Healthy, Start::Fresh, Start::SpareHosts, Start::OneDown, Start::TwoDown, Start::Full];
 /// Each has at least three steps with work to do on a healthy cluster.
 const INTERRUPTED: [&str; 2] = ["replace", "scale-down"];
 
@@ -61,11 +55,6 @@ impl Draw {
                 !is_of_membership(*damage) || std::mem::take(&mut may_change)
             });
         }
-        Self {
-            start,
-            stopped,
-            damages,
-            request,
-        }
+        Self { start, stopped, damages, request }
     }
 }

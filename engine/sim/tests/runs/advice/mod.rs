@@ -26,9 +26,7 @@ fn check(seeds: std::ops::Range<u64>) -> BTreeMap<String, usize> {
     };
 
     // The simulator is deterministic, so equal draws share one story.
-    let draws = seeds
-        .rev()
-        .map(|seed| (format!("{:?}", Draw::from_seed(seed)), seed));
+    let draws = seeds.rev().map(|seed| (format!("{:?}", Draw::from_seed(seed)), seed));
     let draws: BTreeMap<_, _> = draws.collect();
     let play = |(draw, seed)| (seed, (draw, Operator::play(&Draw::from_seed(seed))));
     let stories: BTreeMap<_, _> = draws.into_par_iter().map(play).collect();
@@ -57,11 +55,7 @@ fn check(seeds: std::ops::Range<u64>) -> BTreeMap<String, usize> {
         println!("followed {count:>5} times: {kind}");
     }
     let shown = violations[..violations.len().min(12)].join("\n\n");
-    assert!(
-        violations.is_empty(),
-        "{} failed\n{shown}",
-        violations.len()
-    );
+    assert!(violations.is_empty(), "{} failed\n{shown}", violations.len());
     followed
 }
 
@@ -102,15 +96,10 @@ fn advice_leads_somewhere() {
         assert!(followed.keys().any(|own| own.starts_with(kind)), "{kind}");
     }
     let jobs = std::fs::read_to_string(root().join("engine/model/src/advice/job.rs")).unwrap();
-    let runbooks = jobs
-        .split('"')
-        .filter_map(|text| text.strip_suffix(".etcdrb"));
+    let runbooks = jobs.split('"').filter_map(|text| text.strip_suffix(".etcdrb"));
     for runbook in runbooks {
         let is_drawn = followed.contains_key(&format!("repair {runbook}.etcdrb"));
-        assert!(
-            is_drawn || has_example(runbook),
-            "no test follows {runbook}"
-        );
+        assert!(is_drawn || has_example(runbook), "no test follows {runbook}");
     }
 }
 

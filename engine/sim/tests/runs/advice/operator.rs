@@ -83,16 +83,8 @@ impl Operator {
         let request = command_of(draw.request);
         // Other tests run what needs no advice, and that would take most of this test's time.
         let needs_advice = draw.stopped.is_some() || operator.site.plan(&request).is_err();
-        let ending = if needs_advice {
-            operator.insist(&request)
-        } else {
-            Ok(Ending::NotRefused)
-        };
-        Story {
-            lines: operator.lines,
-            followed: operator.followed,
-            ending,
-        }
+        let ending = if needs_advice { operator.insist(&request) } else { Ok(Ending::NotRefused) };
+        Story { lines: operator.lines, followed: operator.followed, ending }
     }
 
     fn prepare(&self, draw: &Draw) {
@@ -102,15 +94,10 @@ impl Operator {
             let journal = Box::new(self.journal.reopen());
             let asked = AtomicUsize::new(0);
             let options = RunOptions {
-                ask_step: Some(Arc::new(move |_| {
-                    asked.fetch_add(1, Ordering::Relaxed) < steps
-                })),
+                ask_step: Some(Arc::new(move |_| asked.fetch_add(1, Ordering::Relaxed) < steps)),
                 ..run_options()
             };
-            let end = runtime
-                .block_on(execute(world.clone(), journal, plan, options))
-                .unwrap()
-                .end;
+            let end = runtime.block_on(execute(world.clone(), journal, plan, options)).unwrap().end;
             assert_eq!(end, RunEnd::Interrupted, "{draw:?}");
             let summary = summarize(&self.journal.records()).filter(|run| run.is_half_done);
             self.site.stopped.replace(summary);
@@ -192,17 +179,10 @@ impl Operator {
             RESUME => self.resume(),
             EXEC => {
                 let is_request = command.operands == request.operands;
-                let added = command
-                    .overrides
-                    .iter()
-                    .map(|name| format!("override {name}"));
+                let added = command.overrides.iter().map(|name| format!("override {name}"));
                 self.followed.extend(added);
                 self.exec(command)?;
-                Ok(if is_request {
-                    Progress::Finished
-                } else {
-                    Progress::Some
-                })
+                Ok(if is_request { Progress::Finished } else { Progress::Some })
             }
             other => Err(format!("this test can't follow {other}")),
         }
@@ -220,8 +200,7 @@ impl Operator {
             };
             if steps.tasks.iter().any(names_it) && do_task(&self.site.world, finding, &status.view)
             {
-                self.lines
-                    .push(format!("does the task for {:?}", finding.cause));
+                self.lines.push(format!("does the task for {:?}", finding.cause));
                 self.followed.push(format!("task {}", finding.cause.name()));
             }
         }
@@ -270,8 +249,7 @@ impl Operator {
                 return Err(format!("`repair` has no run: {findings:?} {advice:?}"));
             };
             self.lines.push(format!("  {}", run.exec_command));
-            self.followed
-                .push(format!("repair {}", run.remedy.job.runbook()));
+            self.followed.push(format!("repair {}", run.remedy.job.runbook()));
             self.exec(&run.exec_command)?;
             self.site.wait(PAUSE_MS);
             if state_of(&self.site.status(allowed, &tried)) == state_of(&status) {

@@ -40,10 +40,7 @@ const BACKUP: &str = "/home/ops/backup.db";
 
 static RUNBOOKS: LazyLock<BTreeMap<String, CheckedRunbook>> = LazyLock::new(|| {
     let checked = |name| (format!("{name}.etcdrb"), check_shipped(name));
-    SHIPPED
-        .iter()
-        .map(|shipped| checked(shipped.name))
-        .collect()
+    SHIPPED.iter().map(|shipped| checked(shipped.name)).collect()
 });
 
 pub struct Site {
@@ -82,9 +79,7 @@ impl Status {
 }
 
 fn command_for(job: &Job) -> Command {
-    EXEC.on("")
-        .operand(job.runbook())
-        .variables(job.arguments())
+    EXEC.on("").operand(job.runbook()).variables(job.arguments())
 }
 
 impl Site {
@@ -113,10 +108,7 @@ impl Site {
     }
 
     fn eyes(&self) -> Arc<Blindfolded> {
-        Arc::new(Blindfolded {
-            world: (*self.world).clone(),
-            blindfold: self.blindfold,
-        })
+        Arc::new(Blindfolded { world: (*self.world).clone(), blindfold: self.blindfold })
     }
 
     pub fn wait(&self, ms: u64) {
@@ -188,10 +180,7 @@ impl Site {
         let members = members.unwrap().into_iter();
         let declared: BTreeMap<_, _> = members.map(|one| (one.host.clone(), one)).collect();
         let look = async |specs: &BTreeMap<_, _>| {
-            let mut needs = Needs {
-                members: specs.clone(),
-                ..Needs::default()
-            };
+            let mut needs = Needs { members: specs.clone(), ..Needs::default() };
             let probes = needs.members.iter();
             needs.hosts = (probes.map(|(host, spec)| (host.clone(), member_probe(spec)))).collect();
             needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
@@ -243,18 +232,11 @@ impl Site {
             })
         });
         let has_rival = selection.rival.is_some();
-        let mut advice = Advice {
-            has_rival,
-            ..Advice::new(selection, &view, &findings, "")
-        };
+        let mut advice = Advice { has_rival, ..Advice::new(selection, &view, &findings, "") };
         if let Some(run) = stopped_run(&view) {
             advice.steps = with_stopped_run(run, &findings, advice.steps);
         }
-        Status {
-            view,
-            findings,
-            advice,
-        }
+        Status { view, findings, advice }
     }
 }
 

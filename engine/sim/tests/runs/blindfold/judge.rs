@@ -30,9 +30,8 @@ impl Comparison<'_> {
     pub fn violations(&self) -> Vec<String> {
         let findings = self.blind.findings.iter();
         let contradicted = findings.filter(|finding| !self.is_true(finding));
-        let mut all: Vec<_> = contradicted
-            .map(|finding| format!("the finding `{}`", finding.cause.name()))
-            .collect();
+        let mut all: Vec<_> =
+            contradicted.map(|finding| format!("the finding `{}`", finding.cause.name())).collect();
 
         all.extend(self.false_states().into_iter().map(str::to_owned));
         for status in [self.full, self.blind] {
@@ -112,26 +111,14 @@ impl Comparison<'_> {
         };
 
         let statements = [
-            (
-                "the cluster is down",
-                says_down && full.has_working_quorum() == Some(true),
-            ),
+            ("the cluster is down", says_down && full.has_working_quorum() == Some(true)),
             (
                 "the cluster has quorum",
                 blind.has_working_quorum() == Some(true) && full.quorum().is_lost(),
             ),
-            (
-                "too many members are healthy",
-                blind.quorum().healthy > full.quorum().healthy,
-            ),
-            (
-                "a member is down",
-                blind.cluster.members.iter().any(is_falsely_down),
-            ),
-            (
-                "etcd isn't installed",
-                hosts_without_etcd(blind).iter().any(is_falsely_blank),
-            ),
+            ("too many members are healthy", blind.quorum().healthy > full.quorum().healthy),
+            ("a member is down", blind.cluster.members.iter().any(is_falsely_down)),
+            ("etcd isn't installed", hosts_without_etcd(blind).iter().any(is_falsely_blank)),
         ];
         let made = statements.into_iter().filter(|(_, is_made)| *is_made);
         made.map(|(statement, _)| statement).collect()
@@ -164,10 +151,7 @@ impl Comparison<'_> {
                 let real = self.full.advice.run.as_ref();
                 let full = &self.full.view;
                 let blind = &self.blind.view;
-                let mut left_out = full
-                    .specs
-                    .keys()
-                    .filter(|one| !blind.specs.contains_key(one));
+                let mut left_out = full.specs.keys().filter(|one| !blind.specs.contains_key(one));
                 let is_whole = left_out.all(|one| self.was_removed.contains(one));
                 !is_whole
                     || real.is_none_or(|real| {

@@ -99,18 +99,14 @@ impl Draw {
         for (damage, n) in &self.damages {
             let other = host(if *n == 1 { 2 } else { 1 });
             let _clock = site.runtime.enter();
-            site.world
-                .edit(|model| damage.happen(model, &host(*n), &other));
+            site.world.edit(|model| damage.happen(model, &host(*n), &other));
         }
         site.wait(SETTLE_MS);
 
         let full = site.status(&[], &[]);
         site.wear(self.blindfold, MEMBERS);
         let blind = site.status(&[], &[]);
-        let removed = self
-            .damages
-            .iter()
-            .filter(|(one, _)| *one == Damage::Removed);
+        let removed = self.damages.iter().filter(|(one, _)| *one == Damage::Removed);
         let comparison = Comparison {
             full: &full,
             blind: &blind,
@@ -136,9 +132,7 @@ fn check(seeds: std::ops::Range<u64>) {
     };
 
     // The simulator is deterministic, so equal draws have equal results.
-    let draws = seeds
-        .rev()
-        .map(|seed| (format!("{:?}", Draw::from_seed(seed)), seed));
+    let draws = seeds.rev().map(|seed| (format!("{:?}", Draw::from_seed(seed)), seed));
     let seeds: BTreeSet<_> = draws.collect::<BTreeMap<_, _>>().into_values().collect();
     let play = |seed| (seed, Draw::from_seed(seed).play());
     let results: BTreeMap<_, _> = seeds.into_par_iter().map(play).collect();

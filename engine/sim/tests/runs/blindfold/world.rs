@@ -103,10 +103,7 @@ impl Blindfolded {
     }
 
     fn real_spec(&self, spec: &MemberSpec) -> MemberSpec {
-        MemberSpec {
-            host: self.real_host(&spec.host),
-            ..spec.clone()
-        }
+        MemberSpec { host: self.real_host(&spec.host), ..spec.clone() }
     }
 
     fn real_place(&self, place: &SearchPlace) -> SearchPlace {
@@ -181,10 +178,7 @@ impl Blindfolded {
 }
 
 const fn silent(cause: SilentCause) -> MemberProbe {
-    MemberProbe::Silent {
-        cause,
-        detail: String::new(),
-    }
+    MemberProbe::Silent { cause, detail: String::new() }
 }
 
 /// etcd says that it has no leader before it asks for a password.
@@ -197,10 +191,7 @@ fn without_password(probe: MemberProbe) -> MemberProbe {
 }
 
 fn timeout(n: usize) -> HostError {
-    HostError::Timeout {
-        host: host(n),
-        limit_s: 30,
-    }
+    HostError::Timeout { host: host(n), limit_s: 30 }
 }
 
 fn hide_listeners(facts: &mut HostFacts) {
@@ -210,10 +201,7 @@ fn hide_listeners(facts: &mut HostFacts) {
 }
 
 fn hide_journal(facts: &mut HostFacts) {
-    facts.log = LogFacts {
-        lacks_journal: true,
-        ..LogFacts::default()
-    };
+    facts.log = LogFacts { lacks_journal: true, ..LogFacts::default() };
 }
 
 fn hide_data(facts: &mut HostFacts) {
@@ -374,9 +362,7 @@ impl Observe for Blindfolded {
         cluster: &str,
         run: &str,
     ) -> Result<KeptRun, HostError> {
-        self.world
-            .kept_run(&self.real_host(name), cluster, run)
-            .await
+        self.world.kept_run(&self.real_host(name), cluster, run).await
     }
 
     fn now_ms(&self) -> i64 {

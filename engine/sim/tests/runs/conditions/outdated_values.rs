@@ -74,33 +74,13 @@ fn only_values_that_a_line_above_may_change_are_refused() {
     const COUNT: &str = r#"setting("snapshot-count") or "none""#;
     const OTHER_SETTING: &str = r#"setting("heartbeat-interval") or "none""#;
     let cases: &[(&str, &[&str], &[&str])] = &[
-        (
-            UPGRADE,
-            &["member.version", "member.role"],
-            &[KEY, "host.os"],
-        ),
-        (
-            RESTART,
-            &["member.role"],
-            &["member.version", "member.quota", COUNT],
-        ),
-        (
-            SETTING,
-            &[COUNT],
-            &[OTHER_SETTING, "member.quota", "member.version"],
-        ),
+        (UPGRADE, &["member.version", "member.role"], &[KEY, "host.os"]),
+        (RESTART, &["member.role"], &["member.version", "member.quota", COUNT]),
+        (SETTING, &[COUNT], &[OTHER_SETTING, "member.quota", "member.version"]),
         (PUT, &[KEY], &[OTHER_KEY, "member.db_size", "member.role"]),
         (FILE, &[], &[KEY, "member.version", "member.db_size", COUNT]),
-        (
-            SHELL,
-            &[KEY],
-            &["member.version", "member.db_size", "member.role"],
-        ),
-        (
-            ANY_SHELL,
-            &[KEY, "member.version", COUNT],
-            &["host.os", "host.cores"],
-        ),
+        (SHELL, &[KEY], &["member.version", "member.db_size", "member.role"]),
+        (ANY_SHELL, &[KEY, "member.version", COUNT], &["host.os", "host.cores"]),
         (READ, &[], &[KEY, "member.version"]),
         (HAND_OVER, &["member.role"], &["member.version"]),
         (REBOOT, &["host.kernel"], &["host.arch", "member.version"]),
@@ -194,10 +174,7 @@ fn print_sees_the_lines_above_it_in_its_step_and_no_others() {
              move-leader\nprint \"is {{member.role}}\"\n{more}\n}}"
         )
     };
-    assert_eq!(
-        printed(&step("")).unwrap(),
-        ["etcd1: was leader", "etcd1: is follower"]
-    );
+    assert_eq!(printed(&step("")).unwrap(), ["etcd1: was leader", "etcd1: is follower"]);
 
     let why = printed(&step("shell \"./work\"")).unwrap_err();
     assert!(why.contains("lines above and below"), "{why}");
@@ -234,15 +211,9 @@ fn a_shell_command_that_only_may_touch_etcd_leads_to_its_promise() {
 fn members_are_queried_if_they_only_choose_hosts_or_fill_a_list() {
     let say = r#"step "Say" on m { print "here" }"#;
     for (lines, expected) in [
-        (
-            format!("target m = followers(members) expect any\n{say}"),
-            2,
-        ),
+        (format!("target m = followers(members) expect any\n{say}"), 2),
         (format!("for m in followers(members) {{\n{say}\n}}"), 2),
-        (
-            format!("for m in members where member.role == \"leader\" {{\n{say}\n}}"),
-            1,
-        ),
+        (format!("for m in members where member.role == \"leader\" {{\n{say}\n}}"), 1),
         (
             r#"for v in [first(members).version] { step "Say" on members { print v } }"#.to_owned(),
             3,

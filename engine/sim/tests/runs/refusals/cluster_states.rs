@@ -111,15 +111,10 @@ pub fn case(members: usize, hosts: usize, damage: fn(&mut Model)) -> ClusterCase
     let named = inventory(hosts);
     let all = inventory(hosts.max(members));
     let spec = |inventory: &Inventory, host: &HostName| {
-        inventory
-            .member_spec(host, "etcd", &Overrides::default())
-            .unwrap()
+        inventory.member_spec(host, "etcd", &Overrides::default()).unwrap()
     };
-    let mut all_specs: BTreeMap<_, _> = all
-        .hosts()
-        .iter()
-        .map(|h| (h.clone(), spec(&all, h)))
-        .collect();
+    let mut all_specs: BTreeMap<_, _> =
+        all.hosts().iter().map(|h| (h.clone(), spec(&all, h))).collect();
     // With fewer than ten hosts, the order of names is that of the numbers.
     let bare = all_specs.split_off(&host(members + 1));
     let mut store = Store::empty();
@@ -128,12 +123,7 @@ pub fn case(members: usize, hosts: usize, damage: fn(&mut Model)) -> ClusterCase
     model.hosts.extend(Model::bare(&bare).hosts);
     model.put_snapshot("/home/ops/backup.db", store);
     let specs = named.hosts().iter().map(|h| (h.clone(), spec(&named, h)));
-    ClusterCase {
-        specs: specs.collect(),
-        inventory: named,
-        model,
-        damage,
-    }
+    ClusterCase { specs: specs.collect(), inventory: named, model, damage }
 }
 
 impl ClusterState {
@@ -200,12 +190,7 @@ fn upgrade_third(model: &mut Model) {
 fn raise_alarm(model: &mut Model) {
     let id = model.running_member(&host(2)).unwrap().member_id;
     for number in 1..=3 {
-        let data = model
-            .hosts
-            .get_mut(&host(number))
-            .unwrap()
-            .data
-            .values_mut();
+        let data = model.hosts.get_mut(&host(number)).unwrap().data.values_mut();
         for member in data.filter_map(|dir| dir.member.as_mut()) {
             member.alarms.insert(id);
         }

@@ -47,14 +47,9 @@ pub fn root() -> PathBuf {
 
 fn read(name: &str) -> Result<SourceText, LoaderError> {
     let text = std::fs::read_to_string(root().join("playbooks").join(name));
-    let text = text.map_err(|e| LoaderError::Unreadable {
-        path: name.to_owned(),
-        reason: e.to_string(),
-    })?;
-    Ok(SourceText {
-        name: name.to_owned(),
-        text,
-    })
+    let text =
+        text.map_err(|e| LoaderError::Unreadable { path: name.to_owned(), reason: e.to_string() })?;
+    Ok(SourceText { name: name.to_owned(), text })
 }
 
 impl Loader for Playbooks {
@@ -176,10 +171,7 @@ pub fn run_options() -> RunOptions {
 
 pub async fn execute_plan(world: &Arc<SimWorld>, plan: Plan) -> RunEnd {
     let journal = Box::new(MemoryJournal::new());
-    execute(world.clone(), journal, plan, run_options())
-        .await
-        .unwrap()
-        .end
+    execute(world.clone(), journal, plan, run_options()).await.unwrap().end
 }
 
 fn bad_input(errors: &[PlanError], unchanged: bool) -> ExecOutput {
@@ -187,12 +179,7 @@ fn bad_input(errors: &[PlanError], unchanged: bool) -> ExecOutput {
         let help = error.help().map(|h| format!("help: {h}\n"));
         format!("{error}\n{}", help.unwrap_or_default())
     });
-    ExecOutput {
-        code: 10,
-        text: join_lines(&messages.collect::<String>()),
-        unchanged,
-        end: None,
-    }
+    ExecOutput { code: 10, text: join_lines(&messages.collect::<String>()), unchanged, end: None }
 }
 
 fn join_lines(text: &str) -> String {

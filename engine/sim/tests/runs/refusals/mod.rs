@@ -1,10 +1,7 @@
 //! Runs shipped runbooks on clusters in a bad state. They must be refused before anything changes,
 //! with a message that says what to do.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test that cannot build its case fails"
-)]
+#![allow(clippy::unwrap_used, reason = "a test that cannot build its case fails")]
 
 pub mod cluster_states;
 pub mod exec;

@@ -21,13 +21,7 @@ const fn row(
     code: u8,
     expected_text: &'static [&'static str],
 ) -> RefusalCase {
-    RefusalCase {
-        runbook,
-        arguments,
-        state,
-        code,
-        expected_text,
-    }
+    RefusalCase { runbook, arguments, state, code, expected_text }
 }
 
 const BACKUP: (&str, Arguments) = ("backup", &[("to", "m.db")]);

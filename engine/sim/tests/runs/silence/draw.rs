@@ -16,20 +16,10 @@ use crate::refusals::cluster_states::host;
 /// Within this time, members accept changes again after a join, or notice that they have no leader.
 const SETTLE_MS: u64 = 6_000;
 /// These runbooks start a new cluster or remove a member, so they are drawn more often.
-const FINAL: [&str; 5] = [
-    "deploy",
-    "recover-majority",
-    "replace",
-    "restore",
-    "scale-down",
-];
+const FINAL: [&str; 5] = ["deploy", "recover-majority", "replace", "restore", "scale-down"];
 /// Most outages that lead to a rebuild have these causes.
-const OUTAGES: [Damage; 4] = [
-    Damage::Stopped,
-    Damage::NoData,
-    Damage::Database,
-    Damage::PoweredOff,
-];
+const OUTAGES: [Damage; 4] =
+    [Damage::Stopped, Damage::NoData, Damage::Database, Damage::PoweredOff];
 
 #[derive(Debug)]
 pub struct Draw {
@@ -106,13 +96,7 @@ impl Draw {
         if request.is_some_and(|shipped| shipped.name == "preflight") {
             kinds.retain(|kind| kind.hosts(members) == Blindfold::None.hosts(members));
         }
-        Self {
-            start,
-            members,
-            damages,
-            request,
-            withheld: kinds[below(kinds.len())],
-        }
+        Self { start, members, damages, request, withheld: kinds[below(kinds.len())] }
     }
 
     /// Every small outage in which the inventory has only the first host. Random draws rarely list
@@ -177,11 +161,7 @@ impl Draw {
         drop(clock);
         site.wait(SETTLE_MS);
 
-        let hosts = if self.start == Start::SpareHosts {
-            5
-        } else {
-            3
-        };
+        let hosts = if self.start == Start::SpareHosts { 5 } else { 3 };
         site.wear(blindfold, hosts);
         site
     }

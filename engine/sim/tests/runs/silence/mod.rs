@@ -77,12 +77,7 @@ fn repair(site: &Site, most_runs: usize) -> Outcome {
         if number("DRAW").is_some() {
             println!("{}", status.screen(Style::PLAIN));
         }
-        let Some(run) = status
-            .advice
-            .run
-            .clone()
-            .filter(|run| run.overrides.is_empty())
-        else {
+        let Some(run) = status.advice.run.clone().filter(|run| run.overrides.is_empty()) else {
             if round == 1 && !status.findings.is_empty() {
                 outcome.refusal = Some(status.advice.steps.sentence());
             }

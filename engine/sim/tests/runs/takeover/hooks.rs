@@ -27,10 +27,8 @@ procedure quiet(etcd: target) around run {
 
 fn planned() -> (Model, Plan) {
     let cluster = case(3, 3, |_| {});
-    let source = |name: &str, text: &str| SourceText {
-        name: name.to_owned(),
-        text: text.to_owned(),
-    };
+    let source =
+        |name: &str, text: &str| SourceText { name: name.to_owned(), text: text.to_owned() };
     let site = runbook_dsl::Site {
         hooks: &[source("site", HOOKS)],
         has_single_member: false,
@@ -67,9 +65,7 @@ fn each_cleanup_runs_once() {
             let world = SimWorld::new(before.clone());
             let _ann = start(&world, &plan, at).await;
             tokio::time::sleep(Duration::from_secs(SILENCE_LIMIT_S + 1)).await;
-            let end = take_over(&world, &plan, Takeover::default(), way)
-                .await
-                .unwrap();
+            let end = take_over(&world, &plan, Takeover::default(), way).await.unwrap();
             let after = world.model();
             let ran = after.hosts[&host(1)].programs.started.join(" ");
             match (way, &end, ran.as_str()) {

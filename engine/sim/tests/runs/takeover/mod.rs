@@ -72,11 +72,7 @@ async fn take_over(
 /// Ann's laptop stops at every record. It never wakes up, or it does while Bob is at work.
 fn can_be_taken_over_at_every_record(before: &Model, plan: &Plan) {
     let (expected, records) = run_without_crash(before, plan);
-    let ways = [
-        (Way::Forward, false),
-        (Way::Forward, true),
-        (Way::Back, true),
-    ];
+    let ways = [(Way::Forward, false), (Way::Forward, true), (Way::Back, true)];
     // With the first record, she hasn't reached any host yet.
     for (at, (way, wakes_up)) in (1..records).flat_map(|at| ways.map(|way| (at, way))) {
         run(async {
@@ -178,17 +174,10 @@ fn journal_on(model: &mut Model, number: usize) -> &mut Vec<u8> {
 fn a_damaged_or_truncated_journal_is_named() {
     let edit: fn(&mut Vec<u8>) = |text| text[200] ^= 1;
     let cut: fn(&mut Vec<u8>) = |text| text.truncate(text.len() - 10);
-    for (damage, said) in [
-        (edit, "checksum"),
-        (cut, "cut off"),
-        (Vec::clear, "cut off"),
-    ] {
+    for (damage, said) in [(edit, "checksum"), (cut, "cut off"), (Vec::clear, "cut off")] {
         let refused = after_damage(Takeover::default(), |model| damage(journal_on(model, 2)));
         let message = refused.unwrap_err().to_string();
-        assert!(
-            message.contains("`etcd2`") && message.contains(said),
-            "{message}"
-        );
+        assert!(message.contains("`etcd2`") && message.contains(said), "{message}");
     }
 }
 
@@ -202,10 +191,7 @@ fn a_host_cannot_forge_the_plan() {
         world.edit(|model| journal_on(model, 2).clone())
     });
     let refused = after_damage(Takeover::default(), |model| *journal_on(model, 2) = forged);
-    let is_named = matches!(
-        refused,
-        Err(TakeoverError::Copy(CopyError::Contradiction(..)))
-    );
+    let is_named = matches!(refused, Err(TakeoverError::Copy(CopyError::Contradiction(..))));
     assert!(is_named, "{refused:?}");
 
     let refused = after_damage(Takeover::default(), |model| {
@@ -222,14 +208,8 @@ fn a_host_cannot_forge_the_plan() {
 fn a_host_that_does_not_answer_must_be_attested_dead() {
     let power_off = |model: &mut Model| model.power_off(&host(3));
     let refused = after_damage(Takeover::default(), power_off);
-    assert!(
-        matches!(refused, Err(TakeoverError::Unanswered(_))),
-        "{refused:?}"
-    );
-    let attested = Takeover {
-        skips_dead_hosts: true,
-        ..Takeover::default()
-    };
+    assert!(matches!(refused, Err(TakeoverError::Unanswered(_))), "{refused:?}");
+    let attested = Takeover { skips_dead_hosts: true, ..Takeover::default() };
     // The restore needs that host, but the run is Bob's now.
     assert_ne!(after_damage(attested, power_off).unwrap().exit_code(), 7);
 }
@@ -240,25 +220,15 @@ fn a_run_that_is_at_work_is_only_taken_by_force() {
         let before = cluster(3);
         let plan = restore_plan(&specs(3), &before);
         let world = SimWorld::new(before);
-        let slow = runbook_sim::OrderRef {
-            host: host(2),
-            step: 2,
-            undo: false,
-        };
+        let slow = runbook_sim::OrderRef { host: host(2), step: 2, undo: false };
         world.inject(slow, runbook_sim::Fault::Slow { ms: 25_000 });
         let laptop = Laptop::new(&world, usize::MAX);
         let (journal, options) = (laptop.journal(RUN), run_setup().options);
         let ann = spawn_local(execute(laptop.clone(), journal, plan.clone(), options));
         tokio::time::sleep(Duration::from_secs(5)).await;
         let refused = take_over(&world, &plan, Takeover::default(), Way::Forward).await;
-        assert!(
-            matches!(refused, Err(TakeoverError::AtWork(_))),
-            "{refused:?}"
-        );
-        let by_force = Takeover {
-            skips_waiting: true,
-            ..Takeover::default()
-        };
+        assert!(matches!(refused, Err(TakeoverError::AtWork(_))), "{refused:?}");
+        let by_force = Takeover { skips_waiting: true, ..Takeover::default() };
         let end = take_over(&world, &plan, by_force, Way::Forward).await;
         assert_eq!(end.unwrap(), RunEnd::Done { changed: true });
         let end = ann.await.unwrap().unwrap().end;

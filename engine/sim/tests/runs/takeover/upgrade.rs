@@ -45,11 +45,7 @@ impl Files for OnlyArchive {
 /// A cluster of three, and the plan that upgrades it.
 pub fn planned() -> (Model, Plan) {
     let mut cluster = case(3, 3, |_| {});
-    let archive = ControlFile {
-        sha256: sha256(),
-        size: SIZE,
-        ..ControlFile::default()
-    };
+    let archive = ControlFile { sha256: sha256(), size: SIZE, ..ControlFile::default() };
     cluster.model.control.insert(ARCHIVE.to_owned(), archive);
     let variables = format!(
         "etcd_bin_dir=/usr/bin\netcd_install=archive\netcd_archive={ARCHIVE}\netcd_archive_sha256={}\n",
@@ -63,9 +59,7 @@ pub fn planned() -> (Model, Plan) {
         checked: &check_shipped("upgrade"),
         inventory: &inventory,
         connection: &Overrides::default(),
-        arguments: &arguments
-            .map(|(name, value)| (name.to_owned(), value.into()))
-            .into(),
+        arguments: &arguments.map(|(name, value)| (name.to_owned(), value.into())).into(),
         limit: None,
         overrides: &BTreeMap::new(),
         run: RUN,

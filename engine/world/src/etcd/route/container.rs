@@ -58,10 +58,7 @@ impl<F: Forward> Routes<F> {
                 SilentCause::Refused,
                 format!("its host shows no running container `{name}`"),
             )),
-            Err(error) => Err(ConnectError::new(
-                SilentCause::HostUnreachable,
-                error.to_string(),
-            )),
+            Err(error) => Err(ConnectError::new(SilentCause::HostUnreachable, error.to_string())),
         }
     }
 
@@ -73,11 +70,8 @@ impl<F: Forward> Routes<F> {
         place: ContainerPlace,
     ) -> Result<MemberConnection, ConnectError> {
         let spec = attempt.spec;
-        let route = if self.forward.is_remote(&spec.host) {
-            Route::Forwarded
-        } else {
-            Route::Direct
-        };
+        let route =
+            if self.forward.is_remote(&spec.host) { Route::Forwarded } else { Route::Direct };
         if let Some(stream) = self.container_stream(spec, place, route).await {
             match attempt.establish(stream, route).await {
                 Err(error) if error.cause == SilentCause::NoRoute => {}
@@ -88,20 +82,12 @@ impl<F: Forward> Routes<F> {
         let deadline = attempt.deadline.max(Instant::now() + DIRECT_LIMIT);
         let (cause, detail) = match timeout_at(deadline, self.enter(spec, place)).await {
             Ok(Ok(stream)) => {
-                return Attempt {
-                    deadline,
-                    ..*attempt
-                }
-                .establish(stream, Route::Piped)
-                .await;
+                return Attempt { deadline, ..*attempt }.establish(stream, Route::Piped).await;
             }
             Ok(Err(PipeError::Host(error))) => (SilentCause::HostUnreachable, error.to_string()),
             Ok(Err(PipeError::Refused)) => (
                 SilentCause::Refused,
-                format!(
-                    "port {} of the container `{name}` refuses connections",
-                    port(spec)
-                ),
+                format!("port {} of the container `{name}` refuses connections", port(spec)),
             ),
             Ok(Err(PipeError::Failed(why))) => (
                 SilentCause::NoRoute,
@@ -109,10 +95,9 @@ impl<F: Forward> Routes<F> {
                     "the container `{name}` can't be reached from its host, nor as root from within its network: {why}"
                 ),
             ),
-            Err(_) => (
-                SilentCause::NoRoute,
-                format!("no connection to the container `{name}` in time"),
-            ),
+            Err(_) => {
+                (SilentCause::NoRoute, format!("no connection to the container `{name}` in time"))
+            }
         };
         Err(ConnectError::new(cause, detail))
     }
@@ -126,13 +111,11 @@ impl<F: Forward> Routes<F> {
         match route {
             Route::Kubectl => None,
             Route::Direct => {
-                let stream = timeout(
-                    DIRECT_LIMIT,
-                    TcpStream::connect((place.address?, port(spec))),
-                )
-                .await
-                .ok()?
-                .ok()?;
+                let stream =
+                    timeout(DIRECT_LIMIT, TcpStream::connect((place.address?, port(spec))))
+                        .await
+                        .ok()?
+                        .ok()?;
                 stream.set_nodelay(true).ok()?;
                 Some(Box::new(stream))
             }
@@ -154,10 +137,7 @@ impl<F: Forward> Routes<F> {
         place: ContainerPlace,
     ) -> Result<Box<dyn Stream>, PipeError> {
         let pipe = |address| {
-            Box::pin(
-                self.forward
-                    .pipe_within(&spec.host, place.pid, address, port(spec)),
-            )
+            Box::pin(self.forward.pipe_within(&spec.host, place.pid, address, port(spec)))
         };
         match (pipe(IpAddr::from([127, 0, 0, 1])).await, place.address) {
             (Err(PipeError::Refused), Some(address)) => pipe(address).await,

@@ -33,35 +33,19 @@ pub enum SaveError {
         total: u64,
     },
     #[error("cannot {doing} `{}`: {source}", path.display())]
-    File {
-        doing: &'static str,
-        path: PathBuf,
-        source: std::io::Error,
-    },
+    File { doing: &'static str, path: PathBuf, source: std::io::Error },
     /// The received file isn't a valid snapshot.
     #[error("`{member}` sent an invalid snapshot: {source}")]
-    Invalid {
-        member: String,
-        source: Box<VerifyError>,
-    },
+    Invalid { member: String, source: Box<VerifyError> },
     /// The snapshot is older than the member was when asked.
     #[error(
         "the snapshot from `{member}` ends at revision {found}, but the member was at {expected}"
     )]
-    Stale {
-        member: String,
-        found: i64,
-        expected: i64,
-    },
+    Stale { member: String, found: i64, expected: i64 },
     #[error(
         "the snapshot from `{member}` differs from the member's data: HashKV {found:08x} and {expected:08x} at revision {revision}"
     )]
-    HashDiffers {
-        member: String,
-        found: u32,
-        expected: u32,
-        revision: i64,
-    },
+    HashDiffers { member: String, found: u32, expected: u32, revision: i64 },
 }
 
 impl SaveError {

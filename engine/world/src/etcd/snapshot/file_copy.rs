@@ -100,9 +100,7 @@ impl FileCopy<'_> {
         }
         let file = TemporaryFile::create()?;
         file.check_room(self.head.size)?;
-        let started = file
-            .reopen()
-            .and_then(|mut copy| copy.write_all(self.start));
+        let started = file.reopen().and_then(|mut copy| copy.write_all(self.start));
         started.map_err(|error| file.failed(error))?;
 
         let (arrived, has_arrived) = oneshot::channel::<()>();
@@ -125,11 +123,7 @@ impl FileCopy<'_> {
         let (hash, digest) = tokio::try_join!(checking, fetching)?;
 
         let still_open = async {
-            if stream.confirm_open().await {
-                Ok(())
-            } else {
-                Err(CopyError::StreamEnded)
-            }
+            if stream.confirm_open().await { Ok(()) } else { Err(CopyError::StreamEnded) }
         };
         let proving = self.finish(file, digest, hash.or(self.earlier_hash));
         let ((), copy) = tokio::try_join!(still_open, proving)?;
@@ -156,9 +150,7 @@ impl FileCopy<'_> {
             tokio::time::sleep(KEEP_ALIVE).await;
             let status = self
                 .connection
-                .call("status", CALL_LIMIT, |mut client| async move {
-                    client.status().await
-                });
+                .call("status", CALL_LIMIT, |mut client| async move { client.status().await });
             if matches!(status.await, Err(CallError::Connection(_))) {
                 return Err(CopyError::StreamEnded);
             }
@@ -176,9 +168,7 @@ impl FileCopy<'_> {
             Some(earlier) => earlier,
             None => ask_for_hash(self.connection, span.last).await?,
         };
-        (span.compacted..span.last)
-            .contains(&hash.compact_revision)
-            .then_some(hash)
+        (span.compacted..span.last).contains(&hash.compact_revision).then_some(hash)
     }
 
     /// Appends the hash that makes the database a snapshot, and proves it.
@@ -199,9 +189,7 @@ impl FileCopy<'_> {
             Ok(digest)
         };
         let path = file.path();
-        let digest = super::run_blocking(&path, append_hash)
-            .await?
-            .map_err(failed)?;
+        let digest = super::run_blocking(&path, append_hash).await?.map_err(failed)?;
 
         let arrived = Arrived::Hashed(digest.clone());
         let (snapshot, proven) = prove(self.connection, self.spec, &path, arrived, hash).await?;
@@ -211,10 +199,6 @@ impl FileCopy<'_> {
         if super::revision_of(&snapshot) < self.min_revision {
             return Err(CopyError::OtherFile);
         }
-        Ok(ProvenCopy {
-            file,
-            digest,
-            snapshot,
-        })
+        Ok(ProvenCopy { file, digest, snapshot })
     }
 }

@@ -157,12 +157,7 @@ pub async fn save_snapshot<F: Forward>(
     };
     let mut contact = source.contact().await?;
     let taking = take(&source, &mut contact, destination, shortcuts, progress);
-    let Taken {
-        part,
-        snapshot,
-        proven,
-        taken_at,
-    } = Box::pin(taking).await?;
+    let Taken { part, snapshot, proven, taken_at } = Box::pin(taking).await?;
 
     let expected = contact.revision();
     let status = contact.status;
@@ -233,20 +228,9 @@ async fn take<F: Forward>(
 
     let taken_at = now();
     let path = part.path();
-    let proving = prove(
-        &contact.connection,
-        source.spec,
-        &path,
-        arrived,
-        shortcuts.hash,
-    );
+    let proving = prove(&contact.connection, source.spec, &path, arrived, shortcuts.hash);
     let (snapshot, proven) = proving.await?;
-    Ok(Taken {
-        part,
-        snapshot,
-        proven,
-        taken_at,
-    })
+    Ok(Taken { part, snapshot, proven, taken_at })
 }
 
 /// A database that was never written to is at revision 1, but contains no record of it.
@@ -265,20 +249,14 @@ pub async fn save_from_disk(
     if let Some(saved) = reuse_existing(destination).await? {
         return Ok(saved);
     }
-    let (disk, wal) = salvage.await.map_err(|why| SaveError::Disk {
-        member: spec.name.clone(),
-        why,
-    })?;
+    let (disk, wal) =
+        salvage.await.map_err(|why| SaveError::Disk { member: spec.name.clone(), why })?;
     let part = PartFile::from_fetched(destination.path, disk.plain).await?;
     let snapshot = disk.verified;
     let manifest = Manifest {
         cluster_id: format!("{:x}", wal.cluster_id),
         member_id: format!("{:x}", wal.member_id),
-        version: snapshot
-            .database()
-            .cluster_version
-            .clone()
-            .unwrap_or_default(),
+        version: snapshot.database().cluster_version.clone().unwrap_or_default(),
         taken_at: now(),
         ..Manifest::default()
     };
@@ -295,11 +273,9 @@ async fn run_blocking<T: Send + 'static>(
     path: &Path,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, SaveError> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(|e| SaveError::File {
-            doing: "read",
-            path: path.to_owned(),
-            source: std::io::Error::other(e),
-        })
+    tokio::task::spawn_blocking(work).await.map_err(|e| SaveError::File {
+        doing: "read",
+        path: path.to_owned(),
+        source: std::io::Error::other(e),
+    })
 }

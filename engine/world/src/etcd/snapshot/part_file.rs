@@ -37,12 +37,8 @@ impl PartFile {
             _ => {}
         }
         let name = path.file_name().unwrap_or_default();
-        let file = Builder::new()
-            .prefix(name)
-            .rand_bytes(0)
-            .tempfile_in(dir_of(dest));
-        file.map(Self::Named)
-            .map_err(|e| file_error("create", &path, e))
+        let file = Builder::new().prefix(name).rand_bytes(0).tempfile_in(dir_of(dest));
+        file.map(Self::Named).map_err(|e| file_error("create", &path, e))
     }
 
     /// Only a named file needs a copy of the snapshot.
@@ -85,11 +81,8 @@ impl PartFile {
         else {
             return Ok(());
         };
-        let why = format!(
-            "its disk has {} free, but the snapshot needs {}",
-            bytes(free),
-            bytes(needed)
-        );
+        let why =
+            format!("its disk has {} free, but the snapshot needs {}", bytes(free), bytes(needed));
         Err(self.error("write", std::io::Error::new(ErrorKind::StorageFull, why)))
     }
 
@@ -145,9 +138,7 @@ impl PartFile {
         // A file that isn't a manifest belongs to someone else. A manifest without its snapshot may
         // be replaced.
         if manifest_path.exists() && !may_replace && Manifest::load(dest).is_none() {
-            return Err(SaveError::Exists {
-                path: manifest_path,
-            });
+            return Err(SaveError::Exists { path: manifest_path });
         }
         let mut text = serde_json::to_vec_pretty(manifest)
             .map_err(|e| file_error("write", &manifest_path, std::io::Error::other(e)))?;
@@ -155,11 +146,7 @@ impl PartFile {
         let Self::Named(file) = self else {
             return Err(file_error("rename", dest, ErrorKind::Unsupported.into()));
         };
-        let renamed = if may_replace {
-            file.persist(dest)
-        } else {
-            file.persist_noclobber(dest)
-        };
+        let renamed = if may_replace { file.persist(dest) } else { file.persist_noclobber(dest) };
         match renamed {
             Ok(_) => {}
             Err(e) if e.error.kind() == ErrorKind::AlreadyExists => {
@@ -181,9 +168,5 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 }
 
 fn file_error(doing: &'static str, path: &Path, source: std::io::Error) -> SaveError {
-    SaveError::File {
-        doing,
-        path: path.to_owned(),
-        source,
-    }
+    SaveError::File { doing, path: path.to_owned(), source }
 }

@@ -63,15 +63,9 @@ pub(super) async fn prove(
     let Some(answer) = answer else {
         return Ok((snapshot, None));
     };
-    let answered = RevisionSpan {
-        last: snapshot.database().revision,
-        compacted: answer.compact_revision,
-    };
-    let hash = if answered == span {
-        hash
-    } else {
-        hash_file(part, answered).await?
-    };
+    let answered =
+        RevisionSpan { last: snapshot.database().revision, compacted: answer.compact_revision };
+    let hash = if answered == span { hash } else { hash_file(part, answered).await? };
     match hash {
         Some(found) if found != answer.hash => Err(SaveError::HashDiffers {
             member: spec.name.clone(),
@@ -105,9 +99,8 @@ async fn verify(
 
 /// None if the member doesn't answer.
 pub(super) async fn ask_for_hash(connection: &MemberConnection, revision: i64) -> Option<HashKv> {
-    let answer = connection.call("hashkv", HASH_LIMIT, |mut client| async move {
-        client.hash_kv(revision).await
-    });
+    let answer = connection
+        .call("hashkv", HASH_LIMIT, |mut client| async move { client.hash_kv(revision).await });
     answer.await.ok().map(|answer| read_hash(&answer, revision))
 }
 
@@ -122,19 +115,13 @@ pub(super) struct RevisionSpan {
 impl RevisionSpan {
     pub fn from_history(history: &KeyHistory) -> Self {
         let oldest = history.oldest_revision();
-        Self {
-            compacted: if oldest > 1 { oldest } else { -1 },
-            last: history.revision(),
-        }
+        Self { compacted: if oldest > 1 { oldest } else { -1 }, last: history.revision() }
     }
 
     /// None if the file can't be read; verifying it says why.
     async fn read(part: &Path) -> Result<Option<Self>, SaveError> {
         let path = part.to_owned();
-        run_blocking(part, move || {
-            Some(Self::from_history(&KeyHistory::open(&path).ok()?))
-        })
-        .await
+        run_blocking(part, move || Some(Self::from_history(&KeyHistory::open(&path).ok()?))).await
     }
 }
 
@@ -144,8 +131,6 @@ async fn hash_file(part: &Path, span: RevisionSpan) -> Result<Option<u32>, SaveE
         return Ok(None);
     }
     let path = part.to_owned();
-    run_blocking(part, move || {
-        runbook_snapshot::hash_kv(&path, span.last, span.compacted).ok()
-    })
-    .await
+    run_blocking(part, move || runbook_snapshot::hash_kv(&path, span.last, span.compacted).ok())
+        .await
 }

@@ -28,11 +28,7 @@ pub(super) async fn read_span(
     let mut blocks: BTreeMap<u64, Arc<[u8]>> = (0..).zip(first).collect();
     while blocks.len() < MAX_BLOCKS {
         let missed = Arc::new(AtomicU64::new(0));
-        let sparse = SparseFile {
-            size,
-            blocks: blocks.clone(),
-            missed: Arc::clone(&missed),
-        };
+        let sparse = SparseFile { size, blocks: blocks.clone(), missed: Arc::clone(&missed) };
         if let Ok(history) = KeyHistory::of_source(sparse) {
             return Some(RevisionSpan::from_history(&history));
         }

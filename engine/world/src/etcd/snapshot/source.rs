@@ -73,25 +73,19 @@ impl<F: Forward> Source<'_, F> {
         };
         let contact = match self.sharing {
             Sharing::Shared => {
-                let asking = self
-                    .routes
-                    .reusing(spec, credentials, CALL_LIMIT, ask_status);
+                let asking = self.routes.reusing(spec, credentials, CALL_LIMIT, ask_status);
                 Box::pin(asking).await
             }
             Sharing::Alone => {
                 let connecting =
-                    self.routes
-                        .connect_as(Sharing::Alone, spec, credentials, CALL_LIMIT);
+                    self.routes.connect_as(Sharing::Alone, spec, credentials, CALL_LIMIT);
                 match Box::pin(connecting).await {
                     Ok(connection) => Box::pin(ask_status(connection)).await,
                     Err(error) => Err(CallError::from(error)),
                 }
             }
         };
-        contact.map_err(|source| SaveError::Call {
-            member: spec.name.clone(),
-            source,
-        })
+        contact.map_err(|source| SaveError::Call { member: spec.name.clone(), source })
     }
 
     /// Replaces `contact` if the snapshot has to be taken a second time.
@@ -160,13 +154,7 @@ pub(in crate::etcd) async fn temporary_snapshot<F: Forward>(
     shortcuts: Shortcuts,
     progress: TransferProgress<'_>,
 ) -> Result<TemporaryFile, SaveError> {
-    let source = Source {
-        routes,
-        spec,
-        credentials,
-        sharing: Sharing::Alone,
-        idle,
-    };
+    let source = Source { routes, spec, credentials, sharing: Sharing::Alone, idle };
     let mut contact = source.contact().await?;
     let stream = match Box::pin(source.deliver(&mut contact, &shortcuts)).await? {
         Delivery::Stream(stream) => stream,

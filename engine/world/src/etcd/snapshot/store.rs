@@ -106,10 +106,7 @@ fn describe(
         secrets: source.secrets.clone(),
         secret_kinds: describe_keys(snapshot, destination),
         // A store finds each backup of a run by this name.
-        run: pending
-            .as_ref()
-            .map_or(destination.run, |pending| &pending.run)
-            .to_owned(),
+        run: pending.as_ref().map_or(destination.run, |pending| &pending.run).to_owned(),
         cluster: source.name_of(spec),
         hosts: source.hosts.clone(),
         inventory: source.inventory.clone(),
@@ -151,9 +148,7 @@ fn describe_keys(
     let is_for_store = RunBackup::parse(destination.path).is_some();
     let maker = BackupMaker::new(is_for_store, destination.keys.node_job.is_some());
     let omission = destination.keys.secrets.secrets_key().omission(maker);
-    found
-        .coverage
-        .add_needs(key_places(snapshot.database()), omission);
+    found.coverage.add_needs(key_places(snapshot.database()), omission);
     SecretKindsRecord::new(found.kinds, found.coverage, found.has_external_etcd)
 }
 
@@ -209,9 +204,7 @@ pub(super) async fn reuse_existing(
     destination: Destination<'_>,
 ) -> Result<Option<SavedSnapshot>, SaveError> {
     let path = destination.path.to_owned();
-    let exists = || SaveError::Exists {
-        path: destination.path.to_owned(),
-    };
+    let exists = || SaveError::Exists { path: destination.path.to_owned() };
     let source = destination.source;
     let manifest = match (destination.held, RunBackup::parse(&path)) {
         (Some(held), _) => held.manifest(),

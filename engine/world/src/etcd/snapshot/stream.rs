@@ -33,13 +33,11 @@ impl SnapshotStream {
         spec: &MemberSpec,
         idle: Duration,
     ) -> Result<Self, SaveError> {
-        let opening = connection.call("snapshot", idle, |mut client| async move {
-            client.snapshot().await
-        });
-        let messages = opening.await.map_err(|source| SaveError::Call {
-            member: spec.name.clone(),
-            source,
-        })?;
+        let opening =
+            connection.call("snapshot", idle, |mut client| async move { client.snapshot().await });
+        let messages = opening
+            .await
+            .map_err(|source| SaveError::Call { member: spec.name.clone(), source })?;
         Ok(Self {
             connection: connection.clone(),
             member: spec.name.clone(),
@@ -94,10 +92,7 @@ impl SnapshotStream {
         }
         let (file, digest) = output.finish().await.map_err(write_error)?;
         if matches!(part, PartFile::Named(_)) {
-            tokio::fs::File::from_std(file)
-                .sync_all()
-                .await
-                .map_err(write_error)?;
+            tokio::fs::File::from_std(file).sync_all().await.map_err(write_error)?;
         }
         Ok(digest)
     }

@@ -13,10 +13,7 @@ use crate::real::world::RealWorld;
 
 impl RealWorld {
     pub(crate) fn cluster_api(&self) -> impl ClusterApi {
-        WithVotes {
-            world: self,
-            etcd: self.members.api(&self.specs),
-        }
+        WithVotes { world: self, etcd: self.members.api(&self.specs) }
     }
 
     pub(crate) async fn change_cluster(
@@ -24,9 +21,7 @@ impl RealWorld {
         target: ChangeTarget<'_>,
         change: &ClusterChange,
     ) -> Result<bool, ChangeError> {
-        self.members
-            .change_through(&self.cluster_api(), target, change)
-            .await
+        self.members.change_through(&self.cluster_api(), target, change).await
     }
 }
 

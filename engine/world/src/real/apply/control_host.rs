@@ -36,12 +36,7 @@ impl OrderExecutor<'_> {
             }
             action @ Action::SaveSnapshot { .. } => Box::pin(self.save_snapshot(action)).await,
             Action::StoreBackup { dest } => Box::pin(self.store_backup(dest)).await,
-            Action::RestoreSecrets {
-                source,
-                dir,
-                aside,
-                files,
-            } => {
+            Action::RestoreSecrets { source, dir, aside, files } => {
                 let (source, dir, aside, files) =
                     (source.clone(), dir.clone(), aside.clone(), files.clone());
                 let keys = self.world.state.settings.backup_keys.clone();
@@ -50,11 +45,7 @@ impl OrderExecutor<'_> {
                 })
                 .await
             }
-            Action::ChangeCluster {
-                change,
-                cluster_id,
-                through,
-            } => {
+            Action::ChangeCluster { change, cluster_id, through } => {
                 self.check_lock().await?;
                 let target = ChangeTarget {
                     id: cluster_id.as_deref(),
@@ -70,10 +61,7 @@ impl OrderExecutor<'_> {
                 let report =
                     Box::pin(self.world.restore_keys(restore, *undo, self.deadline.at())).await;
                 let written = (!undo).then_some(Progress::KeysWritten(at, report.written));
-                for progress in written
-                    .into_iter()
-                    .chain(report.warning.map(Progress::Warning))
-                {
+                for progress in written.into_iter().chain(report.warning.map(Progress::Warning)) {
                     let _ = self.progress.send(progress);
                 }
                 report.outcome
@@ -85,24 +73,13 @@ impl OrderExecutor<'_> {
 
     /// Checks that this process still holds the cluster's lock. Programs on hosts do this themselves.
     pub(crate) async fn check_lock(&self) -> Result<(), HostError> {
-        let Order {
-            cluster,
-            run,
-            journal,
-            ..
-        } = self.order;
-        self.world
-            .keep_journal(self.host, cluster, run, journal)
-            .await
+        let Order { cluster, run, journal, .. } = self.order;
+        self.world.keep_journal(self.host, cluster, run, journal).await
     }
 }
 
 pub(crate) fn failed(reason: String) -> Outcome {
-    Outcome::Failed {
-        status: None,
-        reason,
-        output: String::new(),
-    }
+    Outcome::Failed { status: None, reason, output: String::new() }
 }
 
 /// For work that blocks, such as generating keys. It returns whether it has changed anything.
@@ -133,15 +110,7 @@ fn update_and_hide(action: &Action, borrowed_key: Option<&BorrowedKey>) -> Resul
 fn update_pki(action: &Action, borrowed_key: Option<&BorrowedKey>) -> Result<bool, PkiError> {
     let now = now_ms() / 1000;
     match action {
-        Action::IssueCertificates {
-            dir,
-            cluster,
-            members,
-            days,
-            renew_s,
-            aside,
-            ..
-        } => {
+        Action::IssueCertificates { dir, cluster, members, days, renew_s, aside, .. } => {
             let wanted = PkiSpec {
                 dir: Path::new(dir),
                 cluster,
@@ -153,15 +122,7 @@ fn update_pki(action: &Action, borrowed_key: Option<&BorrowedKey>) -> Result<boo
             };
             ensure(&wanted, now).map(|changes| !changes.is_empty())
         }
-        Action::RotateCa {
-            dir,
-            cluster,
-            members,
-            to,
-            from,
-            installed,
-            aside,
-        } => {
+        Action::RotateCa { dir, cluster, members, to, from, installed, aside } => {
             let wanted = PkiSpec {
                 dir: Path::new(dir),
                 cluster,
@@ -180,12 +141,9 @@ fn update_pki(action: &Action, borrowed_key: Option<&BorrowedKey>) -> Result<boo
                 None => rotate(&wanted, *to, now),
             }
         }
-        Action::ReinstateCertificates {
-            dir,
-            aside,
-            files,
-            existed,
-        } => reinstate(Path::new(dir), Path::new(aside), files, existed),
+        Action::ReinstateCertificates { dir, aside, files, existed } => {
+            reinstate(Path::new(dir), Path::new(aside), files, existed)
+        }
         _ => Ok(false),
     }
 }

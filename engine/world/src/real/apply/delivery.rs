@@ -133,10 +133,7 @@ impl OrderExecutor<'_> {
         }
         drop(pieces);
         let error = connection_error(link, &mut channel, &noise.escaped()).await;
-        let refused = matches!(
-            error,
-            HostError::SudoPassword { .. } | HostError::Sudo { .. }
-        );
+        let refused = matches!(error, HostError::SudoPassword { .. } | HostError::Sudo { .. });
         if !collector.has_answered && (refused || channel.never_started().await) {
             return DeliveryResult::NotStarted(error);
         }
@@ -168,19 +165,13 @@ impl Reconnect {
     fn connection_lost(&mut self, reason: String, has_answered: bool) {
         self.reason = reason;
         let now = Instant::now();
-        self.lost_since = if has_answered {
-            Some(now)
-        } else {
-            self.lost_since.or(Some(now))
-        };
+        self.lost_since = if has_answered { Some(now) } else { self.lost_since.or(Some(now)) };
     }
 
     /// Whether to stop trying.
     fn is_over(&self, deadline: Instant) -> bool {
         let now = Instant::now();
         now > deadline
-            || self
-                .lost_since
-                .is_some_and(|since| now.duration_since(since) > self.limit)
+            || self.lost_since.is_some_and(|since| now.duration_since(since) > self.limit)
     }
 }

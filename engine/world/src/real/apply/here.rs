@@ -24,14 +24,11 @@ impl OrderExecutor<'_> {
                 outcomes[at] = Outcome::Done { changed: false };
                 continue;
             }
-            outcomes[at] = self
-                .run_action_here(at)
-                .await
-                .unwrap_or_else(|error| Outcome::Failed {
-                    status: None,
-                    reason: error.to_string(),
-                    output: String::new(),
-                });
+            outcomes[at] = self.run_action_here(at).await.unwrap_or_else(|error| Outcome::Failed {
+                status: None,
+                reason: error.to_string(),
+                output: String::new(),
+            });
             if !matches!(outcomes[at], Outcome::Done { .. }) {
                 break;
             }
@@ -40,18 +37,10 @@ impl OrderExecutor<'_> {
     }
 
     async fn run_action_here(&self, at: usize) -> io::Result<Outcome> {
-        let Action::Shell {
-            script,
-            env,
-            creates,
-            check,
-            read_only,
-            late,
-        } = &self.order.actions[at]
+        let Action::Shell { script, env, creates, check, read_only, late } =
+            &self.order.actions[at]
         else {
-            return Err(io::Error::other(
-                "only programs can run on the control node",
-            ));
+            return Err(io::Error::other("only programs can run on the control node"));
         };
         let exists = |path: &String| Path::new(path).symlink_metadata().is_ok();
         if creates.as_ref().is_some_and(exists)
@@ -59,21 +48,12 @@ impl OrderExecutor<'_> {
         {
             return Ok(Outcome::Done { changed: false });
         }
-        let merge = if late.gives.is_some() {
-            ""
-        } else {
-            "exec >&2; "
-        };
-        let ended = self
-            .shell_here(&format!("{merge}{script}"), env, late)
-            .await?;
+        let merge = if late.gives.is_some() { "" } else { "exec >&2; " };
+        let ended = self.shell_here(&format!("{merge}{script}"), env, late).await?;
         let mut printed = HeadTail::new(OUTPUT_LIMIT);
         let value = late.gives.as_ref().and_then(|_| given_value(&ended.stdout));
-        let mut secrets: Vec<_> = late
-            .secrets
-            .iter()
-            .filter_map(|secret| secret.text.as_ref())
-            .collect();
+        let mut secrets: Vec<_> =
+            late.secrets.iter().filter_map(|secret| secret.text.as_ref()).collect();
         let is_secret = value.as_ref().is_some_and(|value| {
             late.gives_secret || masked(value.expose(), &secrets) != value.expose()
         });
@@ -99,24 +79,12 @@ impl OrderExecutor<'_> {
                 "the script succeeded, but its `check` still fails".to_owned()
             }
             _ => {
-                let report = ProgramReport {
-                    action: at,
-                    output,
-                    value,
-                    is_secret,
-                    kept: None,
-                };
+                let report = ProgramReport { action: at, output, value, is_secret, kept: None };
                 self.world.state.reports.keep(self.host, self.order, report);
-                return Ok(Outcome::Done {
-                    changed: !read_only,
-                });
+                return Ok(Outcome::Done { changed: !read_only });
             }
         };
-        Ok(Outcome::Failed {
-            status: status.filter(|code| *code != 0),
-            reason,
-            output,
-        })
+        Ok(Outcome::Failed { status: status.filter(|code| *code != 0), reason, output })
     }
 
     /// Whether the check succeeds, if there is one.
@@ -127,9 +95,7 @@ impl OrderExecutor<'_> {
         late: &LateValues,
     ) -> io::Result<Option<bool>> {
         let Some(check) = check else { return Ok(None) };
-        Ok(Some(
-            self.shell_here(check, env, late).await?.status.success(),
-        ))
+        Ok(Some(self.shell_here(check, env, late).await?.status.success()))
     }
 
     async fn shell_here(
@@ -141,31 +107,19 @@ impl OrderExecutor<'_> {
         let mut command = local_shell::command(script, env);
         for secret in &late.secrets {
             let missing = || {
-                io::Error::other(format!(
-                    "the secret `{}` wasn't given",
-                    secret.secret.parameter
-                ))
+                io::Error::other(format!("the secret `{}` wasn't given", secret.secret.parameter))
             };
-            command.env(
-                &secret.variable,
-                secret.text.as_ref().ok_or_else(missing)?.expose(),
-            );
+            command.env(&secret.variable, secret.text.as_ref().ok_or_else(missing)?.expose());
         }
-        local_shell::run(command, self.deadline.at())
-            .await?
-            .ok_or_else(|| {
-                let limit_s = self.order.timeout_ms.div_ceil(1000);
-                io::Error::other(format!(
-                    "it was stopped after its time limit of {limit_s} s"
-                ))
-            })
+        local_shell::run(command, self.deadline.at()).await?.ok_or_else(|| {
+            let limit_s = self.order.timeout_ms.div_ceil(1000);
+            io::Error::other(format!("it was stopped after its time limit of {limit_s} s"))
+        })
     }
 }
 
 fn masked(text: &str, secrets: &[&SecretText]) -> String {
-    let lines = secrets
-        .iter()
-        .flat_map(|secret| secret.expose().lines())
-        .filter(|line| !line.is_empty());
+    let lines =
+        secrets.iter().flat_map(|secret| secret.expose().lines()).filter(|line| !line.is_empty());
     lines.fold(text.to_owned(), |text, line| text.replace(line, MASK))
 }

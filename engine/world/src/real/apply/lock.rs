@@ -54,9 +54,9 @@ impl RealWorld {
         let (run, command) = (&lock.run, LockCommand::Take(&json));
         let target = LockTarget { host, cluster, run };
         match self.change_lock(target, command, journal).await {
-            Err(HostError::Fenced { lock, .. }) => lock
-                .map(Err)
-                .ok_or_else(|| garbled(host, "its lock can't be read")),
+            Err(HostError::Fenced { lock, .. }) => {
+                lock.map(Err).ok_or_else(|| garbled(host, "its lock can't be read"))
+            }
             answer => answer.map(Ok),
         }
     }
@@ -201,10 +201,8 @@ fn check(host: &HostName, frame: &Frame) -> Result<(), HostError> {
     }
     let format = frame.number(0).filter(|_| frame.tag() == "newer");
     let checked = Format::HOST_RECORDS.check(format.unwrap_or(1) as u64);
-    checked.map_err(|newer| HostError::NewerRecords {
-        host: host.clone(),
-        detail: newer.to_string(),
-    })
+    checked
+        .map_err(|newer| HostError::NewerRecords { host: host.clone(), detail: newer.to_string() })
 }
 
 /// Joins the pieces of each file.
@@ -212,10 +210,9 @@ fn files(frames: Vec<Frame>) -> Vec<KeptJournal> {
     let mut files: Vec<KeptJournal> = Vec::new();
     for frame in frames {
         match (frame.tag(), files.last_mut()) {
-            ("file", _) => files.push(KeptJournal {
-                path: escape_line(&frame.payload),
-                text: Vec::new(),
-            }),
+            ("file", _) => {
+                files.push(KeptJournal { path: escape_line(&frame.payload), text: Vec::new() })
+            }
             ("piece", Some(file)) => file.text.extend(frame.payload),
             _ => {}
         }

@@ -20,11 +20,7 @@ pub(crate) struct Mask(pub(crate) KnownSecrets);
 impl RealWorld {
     /// Adds secrets to the passwords of hosts and members, which are always masked.
     pub fn hide(&self, secrets: Vec<SecretText>) {
-        self.state
-            .hidden
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .extend(secrets);
+        self.state.hidden.lock().unwrap_or_else(PoisonError::into_inner).extend(secrets);
     }
 
     /// A value is never masked, because programs use it. If it contains a secret, it is one itself.
@@ -41,36 +37,20 @@ impl RealWorld {
     }
 
     pub(crate) fn mask(&self) -> Mask {
-        let hidden = self
-            .state
-            .hidden
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let hidden = self.state.hidden.lock().unwrap_or_else(PoisonError::into_inner);
         let passwords = self
             .state
             .settings
             .passwords
             .values()
             .flat_map(|host| [&host.login, &host.passphrase, &host.sudo]);
-        let of_vaults = self
-            .state
-            .settings
-            .connections
-            .values()
-            .flat_map(|connection| &connection.secrets);
-        let user = self
-            .specs
-            .values()
-            .find_map(|spec| self.members.user(spec).ok()?);
-        let secrets = hidden
-            .iter()
-            .chain(passwords.flatten())
-            .chain(of_vaults)
-            .map(SecretText::expose);
+        let of_vaults =
+            self.state.settings.connections.values().flat_map(|connection| &connection.secrets);
+        let user = self.specs.values().find_map(|spec| self.members.user(spec).ok()?);
+        let secrets =
+            hidden.iter().chain(passwords.flatten()).chain(of_vaults).map(SecretText::expose);
         let secrets = secrets.chain(user.iter().map(|user| user.password.expose_secret()));
-        let lines = secrets
-            .flat_map(str::lines)
-            .filter(|line| !line.trim().is_empty());
+        let lines = secrets.flat_map(str::lines).filter(|line| !line.trim().is_empty());
         let lines = lines.flat_map(|line| [line.to_owned(), escape_line(line.as_bytes())]);
         Mask(KnownSecrets::new(lines.collect()))
     }

@@ -44,11 +44,8 @@ impl World for RealWorld {
             && let Err((at, error)) = runbook_host::check(&order.actions)
         {
             let mut outcomes = vec![Outcome::NotStarted; order.actions.len()];
-            outcomes[at] = Outcome::Failed {
-                status: None,
-                reason: error.to_string(),
-                output: String::new(),
-            };
+            outcomes[at] =
+                Outcome::Failed { status: None, reason: error.to_string(), output: String::new() };
             return Ok(outcomes);
         }
         // Only a new attempt shows that an order can't be delivered.
@@ -64,10 +61,7 @@ impl World for RealWorld {
         // Connections are closed before the order, because etcd waits for its clients when it stops.
         // They are closed again after it, because only a new connection shows the order's effect.
         let disconnect = || {
-            let is_apart = self
-                .state
-                .access(host)
-                .is_ok_and(HostAccess::runs_scripts_apart);
+            let is_apart = self.state.access(host).is_ok_and(HostAccess::runs_scripts_apart);
             if (!is_apart || order.actions.iter().any(|a| a.service_state().is_some()))
                 && !order.actions.iter().all(|a| spares_members(a, &order.run))
             {
@@ -94,9 +88,7 @@ impl World for RealWorld {
         if let Ok(outcomes) = &mut outcomes {
             self.advise_on_etcdctl(host, &order.actions, outcomes);
         }
-        self.log("order", began, || {
-            crate::debug_log::order(host, &order, &outcomes)
-        });
+        self.log("order", began, || crate::debug_log::order(host, &order, &outcomes));
         disconnect();
         if order.actions.iter().any(replaces_data) {
             self.members.log_out();
@@ -181,10 +173,7 @@ impl World for RealWorld {
         journal: &JournalUpdate,
     ) -> Result<(), HostError> {
         let target = LockTarget { host, cluster, run };
-        self.state
-            .access(host)?
-            .touch_lock(self, target, journal)
-            .await
+        self.state.access(host)?.touch_lock(self, target, journal).await
     }
 
     async fn unlock(
@@ -195,10 +184,7 @@ impl World for RealWorld {
         turn: u32,
     ) -> Result<(), HostError> {
         let target = LockTarget { host, cluster, run };
-        self.state
-            .access(host)?
-            .release_lock(self, target, turn)
-            .await
+        self.state.access(host)?.release_lock(self, target, turn).await
     }
 
     fn can_check_preconditions(&self) -> bool {
@@ -240,11 +226,7 @@ impl RealWorld {
         let specs = self.specs.values();
         let found = specs.filter(|spec| spec.found.contains("etcd_container"));
         let notes = found.map(|spec| {
-            let target = LockTarget {
-                host: &spec.host,
-                cluster: &spec.cluster,
-                run: &order.run,
-            };
+            let target = LockTarget { host: &spec.host, cluster: &spec.cluster, run: &order.run };
             self.change_lock(target, LockCommand::NoteContainer, &journal)
         });
         futures_util::future::join_all(notes).await;
@@ -264,10 +246,7 @@ fn spares_members(action: &Action, run: &str) -> bool {
 
 /// Whether the member may be in another cluster afterwards.
 const fn replaces_data(action: &Action) -> bool {
-    matches!(
-        action,
-        Action::RestoreDataDir { .. } | Action::ReinstateDataDir { .. }
-    )
+    matches!(action, Action::RestoreDataDir { .. } | Action::ReinstateDataDir { .. })
 }
 
 /// An order for one host.
@@ -294,15 +273,12 @@ impl OrderExecutor<'_> {
                 OrderPart::Uploads(range) => self.upload(&key, range).await,
                 OrderPart::Reboot(at, wait_s) => self.reboot(&key, at, wait_s).await,
                 // Without its type erased, this future is nested too deeply for the compiler.
-                OrderPart::Pod(at) => self
-                    .change_pod(&key, at)
-                    .boxed()
-                    .await
-                    .map(|outcome| vec![outcome]),
-                OrderPart::Control(at) => self
-                    .run_on_control_host(at)
-                    .await
-                    .map(|outcome| vec![outcome]),
+                OrderPart::Pod(at) => {
+                    self.change_pod(&key, at).boxed().await.map(|outcome| vec![outcome])
+                }
+                OrderPart::Control(at) => {
+                    self.run_on_control_host(at).await.map(|outcome| vec![outcome])
+                }
             };
             match part_outcomes {
                 Ok(more) => outcomes.extend(more),
@@ -322,27 +298,11 @@ impl OrderExecutor<'_> {
     }
 
     pub(crate) fn part_key(&self, part: usize) -> PartKey {
-        let Order {
-            step,
-            attempt,
-            undo,
-            timeout_ms,
-            ..
-        } = self.order;
-        let wait_for = undo.then_some(ForwardOrder {
-            step: *step,
-            timeout_ms: *timeout_ms,
-        });
+        let Order { step, attempt, undo, timeout_ms, .. } = self.order;
+        let wait_for = undo.then_some(ForwardOrder { step: *step, timeout_ms: *timeout_ms });
         let undo = if *undo { "-undo" } else { "" };
-        let part = if part == 0 {
-            String::new()
-        } else {
-            format!(".{part}")
-        };
-        PartKey {
-            name: format!("{step}-{attempt}{undo}{part}"),
-            wait_for,
-        }
+        let part = if part == 0 { String::new() } else { format!(".{part}") };
+        PartKey { name: format!("{step}-{attempt}{undo}{part}"), wait_for }
     }
 
     pub(crate) fn context<'a>(&'a self, nonce: &'a str) -> ProgramContext<'a> {
@@ -355,10 +315,8 @@ impl OrderExecutor<'_> {
     }
 
     pub(crate) fn nonce(&self) -> Result<String, HostError> {
-        frame::nonce().map_err(|e| HostError::Garbled {
-            host: self.host.clone(),
-            detail: e.to_string(),
-        })
+        frame::nonce()
+            .map_err(|e| HostError::Garbled { host: self.host.clone(), detail: e.to_string() })
     }
 
     /// Runs actions in a program that continues when the connection is lost.
@@ -385,12 +343,8 @@ impl OrderExecutor<'_> {
                 action => (at, action),
             })
             .collect();
-        let limit_ms = self
-            .deadline
-            .at()
-            .saturating_duration_since(Instant::now())
-            .as_millis()
-            .max(1);
+        let limit_ms =
+            self.deadline.at().saturating_duration_since(Instant::now()).as_millis().max(1);
         let compiled = runbook_host::detached(
             &self.context(&nonce),
             key,
@@ -402,8 +356,7 @@ impl OrderExecutor<'_> {
             host: self.host.clone(),
             detail: e.to_string(),
         })?;
-        self.deliver(range, &program, ProgramKind::Detached, &nonce)
-            .await
+        self.deliver(range, &program, ProgramKind::Detached, &nonce).await
     }
 
     /// The outcomes of a complete receipt.
@@ -421,11 +374,7 @@ impl OrderExecutor<'_> {
         if let Some(error) = &receipt.error {
             let reason = runbook_host::text::escape_line(error.as_bytes());
             let mut outcomes = vec![Outcome::NotStarted; range.len()];
-            outcomes[0] = Outcome::Failed {
-                status: None,
-                reason,
-                output: String::new(),
-            };
+            outcomes[0] = Outcome::Failed { status: None, reason, output: String::new() };
             return Ok(outcomes);
         }
         for report in range.clone().filter_map(|at| receipt.report(at)) {
@@ -444,13 +393,7 @@ impl OrderExecutor<'_> {
         // A command that changes nothing has no effect to be unsure about.
         for (at, outcome) in range.zip(&mut outcomes) {
             if receipt.has_timed_out_in(at)
-                && matches!(
-                    self.order.actions[at],
-                    Action::Shell {
-                        read_only: true,
-                        ..
-                    }
-                )
+                && matches!(self.order.actions[at], Action::Shell { read_only: true, .. })
             {
                 *outcome = receipt.failure(at, why.clone());
             }

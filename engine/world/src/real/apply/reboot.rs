@@ -23,9 +23,7 @@ impl OrderExecutor<'_> {
     ) -> Result<Vec<Outcome>, HostError> {
         // The planner refuses this machine too, but a run may be resumed on another one.
         let own = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-        let mode = RebootMode::Start {
-            control_boot_id: own.trim(),
-        };
+        let mode = RebootMode::Start { control_boot_id: own.trim() };
         self.world.state.link(self.host)?.connect().await?;
         let _ = self.progress.send(Progress::Started(at));
         let since = Instant::now();

@@ -22,19 +22,14 @@ pub async fn connection_error(link: &Link, channel: &mut Channel, noise: &str) -
     if let Some(error) = link.sudo_error(&errors) {
         return error;
     }
-    let messages: Vec<&str> = [noise.trim(), errors.trim()]
-        .into_iter()
-        .filter(|t| !t.is_empty())
-        .collect();
+    let messages: Vec<&str> =
+        [noise.trim(), errors.trim()].into_iter().filter(|t| !t.is_empty()).collect();
     let detail = if messages.is_empty() {
         "the connection ended".to_owned()
     } else {
         runbook_host::text::truncate(&messages.join("; "), 600)
     };
-    HostError::Garbled {
-        host: link.host().clone(),
-        detail,
-    }
+    HostError::Garbled { host: link.host().clone(), detail }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -104,10 +99,7 @@ impl HostReceipt {
         match head.first().map_or("", String::as_str) {
             // What came before was only for progress output: the receipt repeats all of it.
             "receipt" => {
-                *self = Self {
-                    status: head.get(1).cloned(),
-                    ..Self::default()
-                };
+                *self = Self { status: head.get(1).cloned(), ..Self::default() };
             }
             "begin" => {
                 self.current = number(1);
@@ -183,10 +175,7 @@ impl HostReceipt {
             return;
         }
         if let Some(at) = self.current {
-            let output = self
-                .output
-                .entry(at)
-                .or_insert_with(|| HeadTail::new(OUTPUT_LIMIT));
+            let output = self.output.entry(at).or_insert_with(|| HeadTail::new(OUTPUT_LIMIT));
             if self.in_tail && self.dropped.contains_key(&at) {
                 // The host counted the tail as dropped, too.
                 let dropped = self.dropped.entry(at).or_default();
@@ -212,10 +201,7 @@ impl HostReceipt {
                 .filter(|_| self.complete || !self.withheld.contains(&at))
                 .and_then(|value| given_value(value)),
             is_secret: self.withheld.contains(&at),
-            kept: self
-                .kept
-                .get(&at)
-                .map(|path| runbook_host::text::escape_line(path)),
+            kept: self.kept.get(&at).map(|path| runbook_host::text::escape_line(path)),
         })
     }
 
@@ -247,9 +233,7 @@ impl HostReceipt {
                 None => {
                     // After a timeout, actions that hadn't started never will.
                     ended = self.has_timed_out_in(at);
-                    Outcome::Unknown {
-                        reason: why_unknown.to_owned(),
-                    }
+                    Outcome::Unknown { reason: why_unknown.to_owned() }
                 }
             };
             outcomes.push(outcome);
@@ -270,11 +254,7 @@ impl HostReceipt {
 
     /// A failure without an exit status, with what the action has printed.
     pub fn failure(&self, at: usize, reason: String) -> Outcome {
-        Outcome::Failed {
-            status: None,
-            reason,
-            output: self.output_of(at),
-        }
+        Outcome::Failed { status: None, reason, output: self.output_of(at) }
     }
 
     fn output_of(&self, at: usize) -> String {
@@ -291,11 +271,7 @@ impl HostReceipt {
                     runbook_host::text::escape(text.as_bytes()).trim(),
                     600,
                 );
-                Outcome::Failed {
-                    status: failure.status,
-                    reason,
-                    output,
-                }
+                Outcome::Failed { status: failure.status, reason, output }
             }
             _ => Outcome::Failed {
                 status: Some(status),
@@ -341,10 +317,7 @@ mod tests {
                 ("end 1 3", ""),
             ],
         );
-        feed(
-            &mut receipt,
-            &[("reason 1 7", "it broke"), ("stopped", ""), ("end", "")],
-        );
+        feed(&mut receipt, &[("reason 1 7", "it broke"), ("stopped", ""), ("end", "")]);
         assert!(receipt.complete);
         assert_eq!(
             receipt.outcomes(0..3, "why"),
@@ -365,10 +338,7 @@ mod tests {
         let mut receipt = HostReceipt::default();
         feed(&mut receipt, &[("begin 0", ""), ("kept", "/srv/a b/")]);
         receipt.data(b".runbook-aside-a\nmore output");
-        feed(
-            &mut receipt,
-            &[("end 0 10", ""), ("begin 1", ""), ("end 1 10", "")],
-        );
+        feed(&mut receipt, &[("end 0 10", ""), ("begin 1", ""), ("end 1 10", "")]);
         let report = receipt.report(0).unwrap();
         assert_eq!(report.kept.unwrap(), "/srv/a b/.runbook-aside-a");
         assert_eq!(report.output, "more output");
@@ -378,18 +348,8 @@ mod tests {
     #[test]
     fn actions_without_an_end_are_unknown() {
         let mut receipt = HostReceipt::default();
-        feed(
-            &mut receipt,
-            &[
-                ("live", ""),
-                ("begin 0", ""),
-                ("end 0 0", ""),
-                ("begin 1", "x"),
-            ],
-        );
-        let unknown = Outcome::Unknown {
-            reason: "cut".into(),
-        };
+        feed(&mut receipt, &[("live", ""), ("begin 0", ""), ("end 0 0", ""), ("begin 1", "x")]);
+        let unknown = Outcome::Unknown { reason: "cut".into() };
         assert_eq!(
             receipt.outcomes(0..3, "cut"),
             [Outcome::Done { changed: false }, unknown.clone(), unknown]
@@ -399,18 +359,10 @@ mod tests {
     #[test]
     fn actions_after_a_timeout_are_not_started() {
         let mut receipt = HostReceipt::default();
-        feed(
-            &mut receipt,
-            &[("receipt 137", ""), ("begin 0", ""), ("end", "")],
-        );
+        feed(&mut receipt, &[("receipt 137", ""), ("begin 0", ""), ("end", "")]);
         assert_eq!(
             receipt.outcomes(0..2, "late"),
-            [
-                Outcome::Unknown {
-                    reason: "late".into()
-                },
-                Outcome::NotStarted
-            ]
+            [Outcome::Unknown { reason: "late".into() }, Outcome::NotStarted]
         );
     }
 }

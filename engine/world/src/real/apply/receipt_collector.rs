@@ -105,11 +105,7 @@ impl<'a> ReceiptCollector<'a> {
     fn filter_line(&mut self) {
         let line = std::mem::take(&mut self.unfiltered);
         if !line.is_empty() {
-            self.accept(
-                self.filter
-                    .redact(&String::from_utf8_lossy(&line))
-                    .as_bytes(),
-            );
+            self.accept(self.filter.redact(&String::from_utf8_lossy(&line)).as_bytes());
         }
     }
 

@@ -25,10 +25,7 @@ impl OrderExecutor<'_> {
         let mut started = false;
         // Actions on the control host since the last receipt.
         let mut pending = Vec::new();
-        for (number, part) in runbook_host::parts(&self.order.actions)
-            .into_iter()
-            .enumerate()
-        {
+        for (number, part) in runbook_host::parts(&self.order.actions).into_iter().enumerate() {
             let (range, is_upload) = match part.clone() {
                 OrderPart::Control(at) | OrderPart::Pod(at) => {
                     pending.push(at);
@@ -124,10 +121,7 @@ impl OrderExecutor<'_> {
         compile: impl FnOnce(&ProgramContext<'_>) -> Result<String, NulByte>,
     ) -> Result<HostReceipt, HostError> {
         let link = self.world.state.link(self.host)?;
-        let garbled = |detail: String| HostError::Garbled {
-            host: self.host.clone(),
-            detail,
-        };
+        let garbled = |detail: String| HostError::Garbled { host: self.host.clone(), detail };
         let nonce = self.nonce()?;
         let program = compile(&self.context(&nonce)).map_err(|error| garbled(error.to_string()))?;
         let limit_s = self.world.state.settings.probe_timeout_s;
@@ -146,10 +140,7 @@ impl OrderExecutor<'_> {
         };
         match timeout(Duration::from_secs(limit_s), reading).await {
             Ok(answer) => answer,
-            Err(_) => Err(HostError::Timeout {
-                host: self.host.clone(),
-                limit_s,
-            }),
+            Err(_) => Err(HostError::Timeout { host: self.host.clone(), limit_s }),
         }
     }
 }

@@ -21,28 +21,17 @@ impl Reports {
         if is_program || report.kept.is_some() {
             let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             let reports = all.entry(key(host, order)).or_default();
-            report.value = report
-                .value
-                .or_else(|| reports.remove(&report.action)?.value);
+            report.value = report.value.or_else(|| reports.remove(&report.action)?.value);
             reports.insert(report.action, report);
         }
     }
 
     pub(crate) fn take(&self, host: &HostName, order: &Order) -> Vec<ProgramReport> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.remove(&key(host, order))
-            .unwrap_or_default()
-            .into_values()
-            .collect()
+        all.remove(&key(host, order)).unwrap_or_default().into_values().collect()
     }
 }
 
 fn key(host: &HostName, order: &Order) -> OrderKey {
-    (
-        host.clone(),
-        order.run.clone(),
-        order.step,
-        order.attempt,
-        order.undo,
-    )
+    (host.clone(), order.run.clone(), order.step, order.attempt, order.undo)
 }

@@ -108,8 +108,7 @@ impl RealWorld {
         host: &HostName,
         compile: impl Fn(&ProgramContext<'_>) -> Result<String, BadValue>,
     ) -> Result<Sent, DiskError> {
-        self.receive_with_log(host, &mut LogReceiver::default(), compile)
-            .await
+        self.receive_with_log(host, &mut LogReceiver::default(), compile).await
     }
 
     pub(super) async fn receive_with_log(
@@ -143,10 +142,7 @@ impl RealWorld {
             Err(DiskError::EndsEarly | DiskError::ConnectionLost(_)) => {
                 drop(channel);
                 log.finish();
-                let transfer = Transfer {
-                    log: Some(log),
-                    ..self.transfer()
-                };
+                let transfer = Transfer { log: Some(log), ..self.transfer() };
                 Box::pin(self.receive(host, transfer, compile)).await
             }
             Err(error) => Err(error),
@@ -261,11 +257,8 @@ impl Files<'_> {
                 "changed" => {
                     let range = name.parse().ok().map(|at: u64| at..at.saturating_add(left));
                     let range = range.filter(|range| range.end <= sent.size);
-                    let (file, range) = sent
-                        .database
-                        .as_ref()
-                        .zip(range)
-                        .ok_or(DiskError::TooMuch)?;
+                    let (file, range) =
+                        sent.database.as_ref().zip(range).ok_or(DiskError::TooMuch)?;
                     self.write_to(file, range).await?;
                 }
                 "file" if sent.files.len() <= MAX_TREE_FILES => {
@@ -340,8 +333,7 @@ impl Files<'_> {
         copy.check_room(size)?;
         let fill = move || {
             let filled = copy.reopen().and_then(|mut file| {
-                base.map(|mut base| std::io::copy(&mut base, &mut file))
-                    .transpose()?;
+                base.map(|mut base| std::io::copy(&mut base, &mut file)).transpose()?;
                 file.set_len(size)
             });
             filled.map_err(|error| copy.failed(error))?;
@@ -380,11 +372,7 @@ impl Files<'_> {
         loop {
             let mut line = Vec::new();
             let mut limited = (&mut self.output).take(LINE_BYTES);
-            arrived(
-                timeout(self.idle, limited.read_until(b'\n', &mut line))
-                    .await
-                    .ok(),
-            )?;
+            arrived(timeout(self.idle, limited.read_until(b'\n', &mut line)).await.ok())?;
             if let Some(words) = String::from_utf8_lossy(&line).strip_prefix(self.nonce) {
                 return Ok(words.trim().to_owned());
             }

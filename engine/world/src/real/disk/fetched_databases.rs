@@ -65,20 +65,14 @@ impl FetchedDatabase {
     /// The file whose keys can be read: its salvage, if it has one.
     pub async fn readable(&self) -> Arc<TemporaryFile> {
         Arc::clone(
-            self.salvaged
-                .lock()
-                .await
-                .as_ref()
-                .map_or(&self.file, |salvaged| &salvaged.base.file),
+            self.salvaged.lock().await.as_ref().map_or(&self.file, |salvaged| &salvaged.base.file),
         )
     }
 
     pub async fn examined(self: &Arc<Self>) -> Result<Examined, DiskError> {
         let own = Arc::clone(self);
         let once = move || {
-            own.examined
-                .get_or_init(|| examine_fetched(&own.file, own.hashed.clone()))
-                .clone()
+            own.examined.get_or_init(|| examine_fetched(&own.file, own.hashed.clone())).clone()
         };
         tokio::task::spawn_blocking(once).await?
     }
@@ -117,10 +111,7 @@ impl FetchedDatabases {
 
     /// Frees their space once a host's data has moved.
     pub(crate) async fn forget(&self, host: &HostName) {
-        self.databases
-            .lock()
-            .await
-            .retain(|(own, _), _| own != host);
+        self.databases.lock().await.retain(|(own, _), _| own != host);
         self.logs.lock().await.retain(|(own, _), _| own != host);
     }
 }
@@ -148,23 +139,13 @@ impl RealWorld {
         }
         let all = &self.state.settings.fetched_databases;
         all.databases.lock().await.remove(&place(spec));
-        let Some(Stamp {
-            cores,
-            digest,
-            path,
-        }) = sent.stamp
-        else {
+        let Some(Stamp { cores, digest, path }) = sent.stamp else {
             return Ok(None);
         };
         let file = TemporaryFile::create()?;
         file.check_room(sent.size)?;
-        let remote = RemoteFile {
-            world: self,
-            host: &spec.host,
-            path: &path,
-            size: sent.size,
-            cores,
-        };
+        let remote =
+            RemoteFile { world: self, host: &spec.host, path: &path, size: sent.size, cores };
         let hashed = Box::pin(remote.fetch(&file)).await?;
         let fetched = Arc::new(FetchedDatabase {
             file: Arc::new(file),
@@ -176,10 +157,7 @@ impl RealWorld {
             examined: OnceLock::new(),
             salvaged: Mutex::default(),
         });
-        all.databases
-            .lock()
-            .await
-            .insert(place(spec), Arc::clone(&fetched));
+        all.databases.lock().await.insert(place(spec), Arc::clone(&fetched));
         Ok(Some(fetched))
     }
 

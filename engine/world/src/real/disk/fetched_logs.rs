@@ -29,8 +29,7 @@ impl Sent {
 impl RealWorld {
     /// Fetches the WAL from the file with the entry `from` on.
     pub(crate) async fn fetch_log(&self, spec: &MemberSpec, from: u64) -> Result<Sent, DiskError> {
-        self.fetch_with_log(spec, DatabasePart::None, from, LogOptions::default())
-            .await
+        self.fetch_with_log(spec, DatabasePart::None, from, LogOptions::default()).await
     }
 
     /// The same, after a part of the database.

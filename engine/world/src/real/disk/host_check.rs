@@ -35,10 +35,7 @@ impl RealWorld {
         let limit_s = LEAST_SECONDS + bytes / SLOWEST_BYTES_PER_SECOND;
 
         let usual = self.transfer();
-        let transfer = Transfer {
-            idle: usual.idle + Duration::from_secs(limit_s),
-            ..usual
-        };
+        let transfer = Transfer { idle: usual.idle + Duration::from_secs(limit_s), ..usual };
         let sent = self.receive(&spec.host, transfer, |context| {
             runbook_host::check_database(context, spec, tool, limit_s)
         });

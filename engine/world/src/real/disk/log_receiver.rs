@@ -64,10 +64,7 @@ struct Prefix {
 
 impl Prefix {
     fn empty() -> Self {
-        Self {
-            length: 0,
-            crc: Digest::new(CrcAlgorithm::Crc32Cksum),
-        }
+        Self { length: 0, crc: Digest::new(CrcAlgorithm::Crc32Cksum) }
     }
 
     fn add(&mut self, bytes: &[u8]) {
@@ -105,11 +102,7 @@ pub(crate) struct LogReceiver {
 
 impl LogReceiver {
     pub fn new(options: LogOptions, copy: Option<LogCopy>) -> Self {
-        Self {
-            options,
-            copy,
-            ..Self::default()
-        }
+        Self { options, copy, ..Self::default() }
     }
 
     pub fn is_done(&self) -> bool {
@@ -155,11 +148,7 @@ impl LogReceiver {
         };
         if let Some((copy, file)) = self.copy.as_mut().zip(file) {
             let zeros = 0;
-            let started = FileCopy {
-                file,
-                prefix,
-                zeros,
-            };
+            let started = FileCopy { file, prefix, zeros };
             copy.0.insert(name.to_owned(), started);
         }
         Ok(())
@@ -200,17 +189,13 @@ mod tests {
 
     #[test]
     fn the_copy_has_the_checksum_that_a_host_computes_without_the_last_zeros() {
-        let mut copy = FileCopy {
-            file: TemporaryFile::create().unwrap(),
-            prefix: Prefix::empty(),
-            zeros: 0,
-        };
+        let mut copy =
+            FileCopy { file: TemporaryFile::create().unwrap(), prefix: Prefix::empty(), zeros: 0 };
         for chunk in [&[1, 0, 2, 0][..], &[0; 300], &[0, 3, 0], &[0; 7]] {
             copy.append(chunk).unwrap();
         }
-        let printed = std::process::Command::new("cksum")
-            .stdin(copy.file.reopen().unwrap())
-            .output();
+        let printed =
+            std::process::Command::new("cksum").stdin(copy.file.reopen().unwrap()).output();
         let printed = String::from_utf8(printed.unwrap().stdout).unwrap();
         assert_eq!(printed, format!("{} 306\n", copy.prefix.checksum()));
     }

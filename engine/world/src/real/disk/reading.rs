@@ -39,10 +39,7 @@ impl RealWorld {
             }
             DiskQuery::Log => (StoredData::default(), self.fetch_log(spec, 0).await?),
             DiskQuery::Entries(first, last) => {
-                let options = LogOptions {
-                    last_entry: Some(last),
-                    ..LogOptions::default()
-                };
+                let options = LogOptions { last_entry: Some(last), ..LogOptions::default() };
                 let sent = self.fetch_with_log(spec, DatabasePart::None, first, options);
                 (StoredData::default(), sent.await?)
             }
@@ -75,10 +72,7 @@ impl RealWorld {
                 (fetched, end?)
             }
         };
-        let stored = StoredData {
-            changed_s: fetched.changed_s,
-            ..fetched.examined().await?.0
-        };
+        let stored = StoredData { changed_s: fetched.changed_s, ..fetched.examined().await?.0 };
         let sent = self.extend_log(spec, end, stored.sound_database(), LogOptions::default());
         let sent = sent.await?;
         Ok((stored, sent))
@@ -223,21 +217,14 @@ impl RealWorld {
 fn describe(history: Result<KeyHistory, String>, size: u64) -> StoredData {
     let read = history.and_then(|history| {
         let database = describe_database(&history).map_err(text)?;
-        Ok((
-            StoredDatabase { size, ..database },
-            history.damage().map(text),
-        ))
+        Ok((StoredDatabase { size, ..database }, history.damage().map(text)))
     });
     let (database, remains) = match read {
         Ok((database, None)) => (Ok(database), None),
         Ok((database, Some(damage))) => (Err(damage), Some(database)),
         Err(damage) => (Err(damage), None),
     };
-    StoredData {
-        database: Some(database),
-        remains,
-        ..StoredData::default()
-    }
+    StoredData { database: Some(database), remains, ..StoredData::default() }
 }
 
 /// A whole database that was verified. The snapshot is there if it is sound.
@@ -260,21 +247,13 @@ pub(crate) fn examine_fetched(
 
 /// Verifies a snapshot that isn't from a disk.
 pub(crate) fn examine_plain(plain: PlainSnapshot) -> Examined {
-    examine(
-        describe(KeyHistory::open(plain.path()).map_err(text), 0),
-        plain,
-    )
+    examine(describe(KeyHistory::open(plain.path()).map_err(text), 0), plain)
 }
 
 fn examine(stored: StoredData, plain: PlainSnapshot) -> Examined {
     let verified = plain.verify(None, ALLOW);
     let stored = with_verdict(stored, verified.as_ref());
-    (
-        stored,
-        verified
-            .ok()
-            .map(|verified| DiskSnapshot { plain, verified }),
-    )
+    (stored, verified.ok().map(|verified| DiskSnapshot { plain, verified }))
 }
 
 fn with_verdict(
@@ -299,30 +278,14 @@ fn with_verdict(
 
 pub(crate) fn describe_log(wal: &Wal) -> StoredLog {
     let entries = &wal.entries;
-    let write = |&(index, term, request): &_| LoggedWrite {
-        index,
-        term,
-        request,
-    };
+    let write = |&(index, term, request): &_| LoggedWrite { index, term, request };
     let last_put = |until: u64| {
         let (index, ..) = *entries.writes.iter().rfind(|(index, ..)| *index <= until)?;
         let (_, key) = entries.recent_keys.iter().rfind(|(own, _)| *own == index)?;
         let (_, digest) = *entries.puts.iter().rfind(|(own, _)| *own == index)?;
-        let is_unique = entries
-            .puts
-            .iter()
-            .filter(|(_, own)| *own == digest)
-            .count()
-            == 1;
+        let is_unique = entries.puts.iter().filter(|(_, own)| *own == digest).count() == 1;
         let (revision, key, digest) = (None, KeyName(key.clone()), Some(digest));
-        is_unique.then_some((
-            index,
-            Write {
-                revision,
-                key,
-                digest,
-            },
-        ))
+        is_unique.then_some((index, Write { revision, key, digest }))
     };
     StoredLog {
         cluster_id: wal.cluster_id,
@@ -335,10 +298,7 @@ pub(crate) fn describe_log(wal: &Wal) -> StoredLog {
         terms: entries.terms.clone(),
         writes: entries.writes.iter().map(write).collect(),
         puts: entries.puts.as_slice().into(),
-        last_puts: [wal.commit_index, wal.last_index]
-            .into_iter()
-            .filter_map(last_put)
-            .collect(),
+        last_puts: [wal.commit_index, wal.last_index].into_iter().filter_map(last_put).collect(),
         has_unclean_end: wal.has_unclean_end,
         damage: wal.damage.as_ref().map(|text| escape_line(text.as_bytes())),
         unread_from: None,

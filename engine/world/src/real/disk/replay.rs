@@ -48,11 +48,7 @@ pub(crate) struct Base {
 
 impl Base {
     pub fn empty() -> Self {
-        Self {
-            database: StoredDatabase::blank(),
-            snapshot: None,
-            own: None,
-        }
+        Self { database: StoredDatabase::blank(), snapshot: None, own: None }
     }
 
     pub const fn is_empty(&self) -> bool {
@@ -62,11 +58,7 @@ impl Base {
 
 impl From<(StoredDatabase, DiskSnapshot)> for Base {
     fn from((database, snapshot): (StoredDatabase, DiskSnapshot)) -> Self {
-        Self {
-            database,
-            snapshot: Some(snapshot),
-            own: None,
-        }
+        Self { database, snapshot: Some(snapshot), own: None }
     }
 }
 
@@ -76,19 +68,12 @@ impl RealWorld {
         &self,
         job: Recovery<'_>,
     ) -> Result<(DiskSnapshot, Arc<Wal>), DiskError> {
-        let copy = job
-            .spec
-            .data_copy
-            .as_ref()
-            .map(|dir| job.spec.in_directory(dir));
+        let copy = job.spec.data_copy.as_ref().map(|dir| job.spec.in_directory(dir));
         let spec = copy.as_ref().unwrap_or(job.spec);
         let base = match job.onto {
             None => self.fetch_base(spec, true).await?,
             Some(ReplayBase::Member { host }) => {
-                let other = self
-                    .specs
-                    .get(host)
-                    .ok_or(DiskError::NoMember(host.clone()))?;
+                let other = self.specs.get(host).ok_or(DiskError::NoMember(host.clone()))?;
                 self.fetch_base(other, false).await?
             }
             Some(ReplayBase::Backup { path }) => self.open_base(path).await?,
@@ -117,10 +102,7 @@ impl RealWorld {
         job: Recovery<'_>,
     ) -> Result<(DiskSnapshot, Arc<Wal>), DiskError> {
         let applied = base.database.applied_index;
-        let options = LogOptions {
-            keep_after: Some(applied),
-            ..LogOptions::default()
-        };
+        let options = LogOptions { keep_after: Some(applied), ..LogOptions::default() };
         let own = base.own.as_ref().map(|_| &base.database);
         let from = own.map_or(0, |_| applied);
         let sent = self.fetch_with_log(spec, DatabasePart::None, from, options);
@@ -128,9 +110,8 @@ impl RealWorld {
         let wal = sent.wal.unwrap_or_default();
         let continues = describe_log(&wal).continues(&base.database);
         let is_usable = continues && !base.database.is_rewritten;
-        if let Some(base) = job
-            .onto
-            .filter(|base| !is_usable && !matches!(base, ReplayBase::Salvage { .. }))
+        if let Some(base) =
+            job.onto.filter(|base| !is_usable && !matches!(base, ReplayBase::Salvage { .. }))
         {
             return Err(DiskError::LogHasChanged(base.clone()));
         }
@@ -155,11 +136,7 @@ impl RealWorld {
         let fetched = self.fetch_whole(spec).await?;
         let fetched = fetched.ok_or(DiskError::NoDatabase(spec.host.clone()))?;
         let (database, snapshot) = sound(fetched.examined().await?)?;
-        Ok(Base {
-            database,
-            snapshot: Some(snapshot),
-            own: is_own.then_some(fetched),
-        })
+        Ok(Base { database, snapshot: Some(snapshot), own: is_own.then_some(fetched) })
     }
 
     /// Lets etcd apply the log's requests to the base. Its host only gets a base
@@ -170,29 +147,16 @@ impl RealWorld {
         base: &Base,
         wal: &Wal,
     ) -> Result<DiskSnapshot, DiskError> {
-        let Recovery {
-            spec,
-            etcd,
-            run,
-            limit,
-            ..
-        } = job;
-        let database = base
-            .snapshot
-            .as_ref()
-            .map(|found| found.verified.database());
-        let tools = self
-            .replay_tools(spec, etcd, wal.replay_version(database))
-            .await?;
+        let Recovery { spec, etcd, run, limit, .. } = job;
+        let database = base.snapshot.as_ref().map(|found| found.verified.database());
+        let tools = self.replay_tools(spec, etcd, wal.replay_version(database)).await?;
         let member_id = ids::member_id(&[Replay::PEER_URL], Replay::NAME)?;
         let cluster = format!("{}={}", Replay::NAME, Replay::PEER_URL);
         let log = wal.for_replay(member_id, ids::cluster_id(Replay::NAME, &cluster)?);
         let here = base.snapshot.as_ref().map(|snapshot| snapshot.plain.path());
         let own = base.own.as_ref().zip(base.snapshot.as_ref());
         let own = own.map(|(own, snapshot)| (own.path.as_str(), sha256_of(snapshot, own.size)));
-        let to_send = here
-            .filter(|_| own.is_none())
-            .unwrap_or(Path::new("/dev/null"));
+        let to_send = here.filter(|_| own.is_none()).unwrap_or(Path::new("/dev/null"));
         let to_send = tokio::fs::File::open(to_send).await?;
         let replay = Replay {
             etcd: &tools.etcd,
@@ -213,9 +177,8 @@ impl RealWorld {
             base: here,
             ..self.transfer()
         };
-        let sent = self.receive(&spec.host, transfer, |context| {
-            runbook_host::replay(context, spec, &replay)
-        });
+        let sent = self
+            .receive(&spec.host, transfer, |context| runbook_host::replay(context, spec, &replay));
         let sent = sent.await?;
         let file = Arc::new(sent.database.ok_or(DiskError::NotSent("database"))?);
         let examined = spawn_blocking(move || examine_fetched(&file, StreamDigest::default()));
@@ -223,10 +186,8 @@ impl RealWorld {
         if sent.sha256.as_deref() != Some(sha256_of(&snapshot, sent.size)) {
             return Err(DiskError::ArrivedDamaged);
         }
-        let (reached, wanted) = (
-            replayed.applied_index.saturating_sub(1),
-            wal.entries.requests.len(),
-        );
+        let (reached, wanted) =
+            (replayed.applied_index.saturating_sub(1), wal.entries.requests.len());
         // etcd 3.4 stores no term, and its index only with a write.
         if replayed.term.is_some() && reached < wanted as u64 {
             return Err(DiskError::ReplayIncomplete { reached, wanted });
@@ -245,11 +206,7 @@ fn is_corrupt_state_of(stored: &StoredData, wal: &Wal) -> bool {
 /// The SHA-256 of a host's file of this size, which may lack the snapshot's trailing hash.
 fn sha256_of(snapshot: &DiskSnapshot, size: u64) -> &str {
     let report = snapshot.verified.report();
-    if report.size == size {
-        &report.sha256
-    } else {
-        &report.image_sha256
-    }
+    if report.size == size { &report.sha256 } else { &report.image_sha256 }
 }
 
 pub(crate) fn sound(

@@ -41,9 +41,7 @@ impl RealWorld {
         match replayer {
             Replayer::Member(path) => {
                 // A tool in a container's image has no absolute path.
-                let dir = path
-                    .strip_suffix("/etcd")
-                    .filter(|dir| dir.starts_with('/'));
+                let dir = path.strip_suffix("/etcd").filter(|dir| dir.starts_with('/'));
                 let facts = self.probe_tools(spec, dir).await?;
                 let etcd = facts.tools.iter().find(|tool| tool.path == path);
                 let etcd = etcd.ok_or_else(|| DiskError::NoEtcd(path.to_owned()))?;
@@ -137,11 +135,7 @@ mod tests {
             tools: vec![tool("etcdutl", "3.7.4"), tool("etcdctl", "3.4.23")],
             ..HostFacts::default()
         };
-        let chosen = |version| {
-            with_restore_tool(&tool("etcd", version), &facts)
-                .unwrap()
-                .restore
-        };
+        let chosen = |version| with_restore_tool(&tool("etcd", version), &facts).unwrap().restore;
         assert_eq!(chosen("3.4.23"), "/3.4.23/etcdctl");
         assert_eq!(chosen("3.6.17"), "/3.7.4/etcdutl");
     }

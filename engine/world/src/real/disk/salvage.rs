@@ -56,12 +56,8 @@ pub(crate) struct MemberSalvage {
 impl MemberSalvage {
     /// What needs an override. No recovery from a disk promises the last writes: its plan says so.
     fn losses(&self) -> Vec<String> {
-        let proofs = Proof::ALL
-            .into_iter()
-            .filter(|proof| *proof != Proof::WalIntact);
-        proofs
-            .flat_map(|proof| self.base.report.lack_of(proof))
-            .collect()
+        let proofs = Proof::ALL.into_iter().filter(|proof| *proof != Proof::WalIntact);
+        proofs.flat_map(|proof| self.base.report.lack_of(proof)).collect()
     }
 }
 
@@ -127,19 +123,11 @@ impl RealWorld {
             return Ok(known);
         }
         let mut used = self.add_donors(offered, &mut input).await;
-        let base = input
-            .in_thread(SalvageInput::best_base)
-            .await?
-            .ok_or(SalvageError::Nothing)?;
+        let base = input.in_thread(SalvageInput::best_base).await?.ok_or(SalvageError::Nothing)?;
         let mut is_used = (0..).map(|at| base.used.contains(&at));
         used.members.retain(|_| is_used.next() == Some(true));
         used.backups.retain(|_| is_used.next() == Some(true));
-        let found = MemberSalvage {
-            base,
-            offered: offered.clone(),
-            used,
-            last_entry,
-        };
+        let found = MemberSalvage { base, offered: offered.clone(), used, last_entry };
         if let Some(fetched) = &input.database {
             *fetched.salvaged.lock().await = Some(found.clone());
         }
@@ -149,11 +137,7 @@ impl RealWorld {
     /// Returns the donors that can be read. Without the others, the result only reports more losses.
     async fn add_donors(&self, offered: &Donors, input: &mut SalvageInput) -> Donors {
         let mut readable = Donors::default();
-        for spec in offered
-            .members
-            .iter()
-            .filter_map(|host| self.specs.get(host))
-        {
+        for spec in offered.members.iter().filter_map(|host| self.specs.get(host)) {
             if let Ok(Some(fetched)) = self.fetch_whole(spec).await
                 && let Ok(file) = fetched.file.reopen()
             {
@@ -193,19 +177,13 @@ impl RealWorld {
         job: Recovery<'_>,
     ) -> Result<(DiskSnapshot, Arc<Wal>), DiskError> {
         let found = self.salvage_member(spec, donors).await?;
-        if let Some(other) = found
-            .losses()
-            .into_iter()
-            .find(|loss| !accepted.contains(loss))
-        {
+        if let Some(other) = found.losses().into_iter().find(|loss| !accepted.contains(loss)) {
             return Err(DiskError::SalvageLosesMore(other));
         }
         let mut input = self.fetch_input(spec).await?;
         self.add_donors(&found.offered, &mut input).await;
         let used = found.used.members.iter().map(HostName::as_str);
-        let used: Vec<_> = used
-            .chain(found.used.backups.iter().map(String::as_str))
-            .collect();
+        let used: Vec<_> = used.chain(found.used.backups.iter().map(String::as_str)).collect();
         let used = used.join(", ");
         let replayed = self.replay_salvage(spec, input, Some(found.base), &used, job);
         let replayed = Box::pin(replayed).await?;
@@ -238,11 +216,7 @@ impl RealWorld {
         }
         let mut best = best.ok_or(SalvageError::Nothing)?;
         if input.disables_auth
-            && best
-                .report
-                .damaged_buckets
-                .iter()
-                .any(|name| name.starts_with("auth"))
+            && best.report.damaged_buckets.iter().any(|name| name.starts_with("auth"))
         {
             best = spawn_blocking(move || best.without_auth()).await??;
         }
@@ -251,9 +225,7 @@ impl RealWorld {
         if best.is_source
             && let Some(corrupt) = &input.database
         {
-            corrupt
-                .check_replay(source_name.to_owned(), &replayed.snapshot, &replayed.wal)
-                .await?;
+            corrupt.check_replay(source_name.to_owned(), &replayed.snapshot, &replayed.wal).await?;
         }
         Ok(replayed)
     }
@@ -271,19 +243,15 @@ impl RealWorld {
         };
         let base = if log.can_replay_onto(&StoredDatabase::blank()) {
             Base::empty()
-        } else if let Some(older) = input
-            .in_thread(move |input| input.older_source(pages.as_ref()))
-            .await?
+        } else if let Some(older) =
+            input.in_thread(move |input| input.older_source(pages.as_ref())).await?
         {
             (older.database, older.snapshot).into()
         } else {
             return Ok(None);
         };
         let (snapshot, _) = self.apply_log(spec, base, job).await?;
-        Ok(Some(SourceFile::new(
-            File::open(snapshot.plain.path())?,
-            true,
-        )))
+        Ok(Some(SourceFile::new(File::open(snapshot.plain.path())?, true)))
     }
 
     async fn replay_onto(
@@ -297,11 +265,7 @@ impl RealWorld {
         let (snapshot, wal) = Box::pin(self.apply_log(spec, base, job)).await?;
         report.has_unknown_version = is_from_nothing && wal.replay_version(None).is_none();
         report.is_auth_enabled = snapshot.verified.database().auth.enabled;
-        Ok(Replayed {
-            snapshot,
-            wal,
-            report,
-        })
+        Ok(Replayed { snapshot, wal, report })
     }
 
     /// Salvages a data directory of the control node, where an etcd from one of the `bin_dirs` replays the
@@ -317,11 +281,7 @@ impl RealWorld {
         bin_dirs: &[String],
         scratch: &Path,
     ) -> Result<SalvagedDirectory, DiskError> {
-        let mut input = SalvageInput {
-            sources,
-            disables_auth,
-            ..self.fetch_input(spec).await?
-        };
+        let mut input = SalvageInput { sources, disables_auth, ..self.fetch_input(spec).await? };
         let job = Recovery {
             spec: &spec.in_directory(&scratch.to_string_lossy()),
             etcd: Replayer::Among(bin_dirs),
@@ -341,36 +301,22 @@ impl RealWorld {
             }
         };
         let error = match replayed {
-            Ok(Replayed {
-                snapshot,
-                mut report,
-                ..
-            }) => {
+            Ok(Replayed { snapshot, mut report, .. }) => {
                 report.count(&File::open(snapshot.plain.path())?)?;
                 // No page shows how far the database had got.
                 if report.wal_fault.is_some()
                     && report.last_index.is_none()
                     && report.missing.is_empty()
                 {
-                    report.missing.push(RevisionRange {
-                        first: report.revision + 1,
-                        last: None,
-                    });
+                    report.missing.push(RevisionRange { first: report.revision + 1, last: None });
                 }
                 let log_problem = input.log().and_then(|log| log.damage);
-                return Ok(SalvagedDirectory {
-                    snapshot: snapshot.plain,
-                    report,
-                    log_problem,
-                });
+                return Ok(SalvagedDirectory { snapshot: snapshot.plain, report, log_problem });
             }
             Err(error) => error,
         };
         let why = error.to_string();
-        let mut pages = input
-            .in_thread(|input| input.salvage_pages(false))
-            .await?
-            .ok_or(error)?;
+        let mut pages = input.in_thread(|input| input.salvage_pages(false)).await?.ok_or(error)?;
         pages.report.has_failed_replay = true;
         Ok(SalvagedDirectory {
             snapshot: pages.snapshot.plain,

@@ -32,11 +32,7 @@ pub struct SourceFile {
 impl SourceFile {
     /// See [`SalvageSource::is_of_cluster`].
     pub fn new(file: File, is_of_cluster: bool) -> Self {
-        Self {
-            file: file.into(),
-            is_of_cluster,
-            lacks_writes: false,
-        }
+        Self { file: file.into(), is_of_cluster, lacks_writes: false }
     }
 }
 
@@ -82,25 +78,14 @@ pub(crate) struct SalvagedDatabase {
 impl SalvagedDatabase {
     fn new(file: Arc<TemporaryFile>, report: Salvage) -> Result<Self, DiskError> {
         let (database, snapshot) = sound(examine_fetched(&file, StreamDigest::default())?)?;
-        Ok(Self {
-            file,
-            database,
-            snapshot,
-            report,
-            used: Vec::new(),
-            is_source: false,
-        })
+        Ok(Self { file, database, snapshot, report, used: Vec::new(), is_source: false })
     }
 
     /// etcd checks permissions again during a replay, and would skip the writes of lost users.
     pub fn without_auth(self) -> Result<Self, DiskError> {
         let file = Arc::new(TemporaryFile::create()?);
         without_auth(self.snapshot.plain.path(), &file.reopen()?).map_err(io::Error::other)?;
-        Ok(Self {
-            used: self.used,
-            is_source: self.is_source,
-            ..Self::new(file, self.report)?
-        })
+        Ok(Self { used: self.used, is_source: self.is_source, ..Self::new(file, self.report)? })
     }
 }
 
@@ -143,11 +128,7 @@ impl SalvageInput {
         let file = Arc::new(TemporaryFile::create()?);
         file.check_room(fetched.size)?;
         let damaged = AsFetched(fetched.file.reopen()?, fetched.size);
-        let wal = if will_replay {
-            self.wal.as_deref()
-        } else {
-            None
-        };
+        let wal = if will_replay { self.wal.as_deref() } else { None };
         let mut found = match salvage_files(&damaged, &self.sources, wal, &file.reopen()?) {
             Err(SalvageError::Nothing) => return Ok(None),
             report => SalvagedDatabase::new(file, report?)?,
@@ -173,9 +154,7 @@ impl SalvageInput {
 
     /// Whether the WAL leads from this database at least as far as the corrupt one had got.
     fn leads_to_end(&self, base: &StoredDatabase, pages: Option<&Salvage>) -> bool {
-        let Some(log) = self
-            .log()
-            .filter(|log| log.last_index > 0 && log.can_replay_onto(base))
+        let Some(log) = self.log().filter(|log| log.last_index > 0 && log.can_replay_onto(base))
         else {
             return false;
         };
@@ -183,12 +162,8 @@ impl SalvageInput {
             return true;
         };
         // Each entry adds at most one revision. Later records may only be those of a later source.
-        let highest = base
-            .revision
-            .saturating_add_unsigned(log.last_index - base.applied_index);
-        let own_revision = pages
-            .unconfirmed_from
-            .map_or(pages.revision, |first| first - 1);
+        let highest = base.revision.saturating_add_unsigned(log.last_index - base.applied_index);
+        let own_revision = pages.unconfirmed_from.map_or(pages.revision, |first| first - 1);
         let has_last_entry = match pages.last_index {
             Some(index) => index <= log.last_index,
             None => pages.wal_fault.is_none(),
@@ -207,9 +182,8 @@ impl SalvageInput {
         let unused = pages.map_or(&[][..], |pages| &pages.unused_sources);
         let mut bases = Vec::new();
         for (at, source) in self.sources.iter().enumerate() {
-            let is_foreign = unused
-                .iter()
-                .any(|(own, why)| *own == at && *why != Unused::NothingInCommon);
+            let is_foreign =
+                unused.iter().any(|(own, why)| *own == at && *why != Unused::NothingInCommon);
             if !is_foreign
                 && !source.lacks_writes
                 && let Ok(history) = KeyHistory::of_source(source.file.try_clone()?)
@@ -227,11 +201,8 @@ impl SalvageInput {
                 && report.is_complete()
             {
                 report.wal_fault = WalFault::find(self.wal.as_deref(), None);
-                report.unused_sources = unused
-                    .iter()
-                    .copied()
-                    .filter(|(own, _)| *own != at)
-                    .collect();
+                report.unused_sources =
+                    unused.iter().copied().filter(|(own, _)| *own != at).collect();
                 return Ok(Some(SalvagedDatabase {
                     used: vec![at],
                     is_source: true,

@@ -24,9 +24,7 @@ impl RealWorld {
             SearchPlace::Member(spec) => Box::pin(self.fetch_from_member(spec)).await,
             SearchPlace::Disk(spec) => self.fetch_from_disk(spec).await,
             SearchPlace::File(path) => {
-                let file = self
-                    .with_snapshot(path, |plain| File::open(plain).ok())
-                    .await;
+                let file = self.with_snapshot(path, |plain| File::open(plain).ok()).await;
                 file.ok_or(DiskError::UnreadableBackup)
             }
         }
@@ -69,9 +67,7 @@ impl RealWorld {
         let earlier = self.open_once(&pair.earlier, opened).await?;
         let later = self.open_once(&pair.later, opened).await?;
         let revision = pair.revision;
-        spawn_blocking(move || compare_histories(&later, &earlier, revision))
-            .await
-            .map_err(text)?
+        spawn_blocking(move || compare_histories(&later, &earlier, revision)).await.map_err(text)?
     }
 
     async fn open_once(

@@ -63,23 +63,13 @@ impl RealWorld {
         if let Some(path) = spec.self_signed("server.crt") {
             let pinned = self.pin_certificate(spec, path).await;
             // An earlier reading, or a copy on the control node, may still fit.
-            return if self.members.credentials(spec).is_ok() {
-                Ok(())
-            } else {
-                pinned
-            };
+            return if self.members.credentials(spec).is_ok() { Ok(()) } else { pinned };
         }
-        let others = self
-            .specs
-            .values()
-            .filter(|other| other.cluster == spec.cluster);
+        let others = self.specs.values().filter(|other| other.cluster == spec.cluster);
         let named = std::iter::once(spec).chain(others);
         let named = named.filter(|spec| spec.client_cert.is_some() && spec.client_key.is_some());
-        let is_known = || {
-            self.members
-                .credentials(spec)
-                .is_ok_and(|found| !found.lacks_client_certificate())
-        };
+        let is_known =
+            || self.members.credentials(spec).is_ok_and(|found| !found.lacks_client_certificate());
         if named.clone().next().is_none() || is_known() {
             return Ok(());
         }
@@ -108,21 +98,15 @@ impl RealWorld {
         spec: &MemberSpec,
         path: &str,
     ) -> Result<(), ClientCertificateError> {
-        let request = ProbeRequest {
-            certificates: vec![path.to_owned()],
-            ..ProbeRequest::default()
-        };
+        let request =
+            ProbeRequest { certificates: vec![path.to_owned()], ..ProbeRequest::default() };
         let facts = self.probe(&spec.host, &request).await?;
         let pem = facts
             .certificates
             .get(path)
-            .ok_or_else(|| ClientCertificateError::NoFile {
-                path: path.to_owned(),
-            })?;
-        self.members.use_from_host(
-            spec,
-            Credentials::pinned(&format!("{}:{path}", spec.host), pem)?,
-        );
+            .ok_or_else(|| ClientCertificateError::NoFile { path: path.to_owned() })?;
+        self.members
+            .use_from_host(spec, Credentials::pinned(&format!("{}:{path}", spec.host), pem)?);
         Ok(())
     }
 
@@ -142,28 +126,18 @@ impl RealWorld {
         let ca = spec.pki_file("ca.crt");
         let request = ProbeRequest {
             certificates: vec![ca.clone(), cert.to_owned()],
-            files: vec![FileQuery {
-                path: key.to_owned(),
-                content_limit: KEY_LIMIT,
-            }],
+            files: vec![FileQuery { path: key.to_owned(), content_limit: KEY_LIMIT }],
             ..ProbeRequest::default()
         };
         let mut facts = self.probe(&spec.host, &request).await?;
-        let missing = |path: &str| ClientCertificateError::NoFile {
-            path: path.to_owned(),
-        };
+        let missing = |path: &str| ClientCertificateError::NoFile { path: path.to_owned() };
         let key_text = facts.files.remove(key).and_then(|file| file.content);
         let mut certificate = |path: &str| facts.certificates.remove(path);
         let pem = ClientPem {
             ca: certificate(&ca).ok_or_else(|| missing(&ca))?,
             cert: certificate(cert).ok_or_else(|| missing(cert))?,
-            key: key_text
-                .map(SecretString::from)
-                .ok_or_else(|| missing(key))?,
+            key: key_text.map(SecretString::from).ok_or_else(|| missing(key))?,
         };
-        Ok(Credentials::from_host(
-            &format!("{}:{cert}", spec.host),
-            &pem,
-        )?)
+        Ok(Credentials::from_host(&format!("{}:{cert}", spec.host), &pem)?)
     }
 }

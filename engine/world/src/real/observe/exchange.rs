@@ -24,8 +24,7 @@ impl RealWorld {
     ) -> Result<Vec<Frame>, HostError> {
         let link = self.state.link(host)?;
         let with_retry = link.with_retry(|| self.exchange_once(host, compile));
-        link.within(self.state.settings.probe_timeout_s, Box::pin(with_retry))
-            .await
+        link.within(self.state.settings.probe_timeout_s, Box::pin(with_retry)).await
     }
 
     async fn exchange_once(
@@ -64,8 +63,5 @@ impl RealWorld {
 }
 
 pub(crate) fn garbled(host: &HostName, detail: impl ToString) -> HostError {
-    HostError::Garbled {
-        host: host.clone(),
-        detail: detail.to_string(),
-    }
+    HostError::Garbled { host: host.clone(), detail: detail.to_string() }
 }

@@ -58,10 +58,7 @@ impl Drop for OpenForward {
 
 impl SshForwarder {
     pub(crate) fn new(state: Arc<RealWorldState>) -> Self {
-        Self {
-            state,
-            open: Arc::default(),
-        }
+        Self { state, open: Arc::default() }
     }
 }
 
@@ -88,10 +85,7 @@ impl Forward for SshForwarder {
         name: &str,
     ) -> Result<Option<ContainerPlace>, HostError> {
         let link = self.state.link(host)?;
-        let garbled = |detail| HostError::Garbled {
-            host: host.clone(),
-            detail,
-        };
+        let garbled = |detail| HostError::Garbled { host: host.clone(), detail };
         let nonce = crate::frame::nonce().map_err(|e| garbled(e.to_string()))?;
         let program = locate_container(&nonce, name).map_err(|e| garbled(e.to_string()))?;
         let ask = || async {
@@ -112,11 +106,7 @@ impl Forward for SshForwarder {
             drop(frames);
             Err(connection_error(&link, &mut channel, &noise).await)
         };
-        link.within(
-            self.state.settings.probe_timeout_s,
-            Box::pin(link.with_retry(ask)),
-        )
-        .await
+        link.within(self.state.settings.probe_timeout_s, Box::pin(link.with_retry(ask))).await
     }
 
     async fn pipe_within(
@@ -148,63 +138,31 @@ impl Forward for SshForwarder {
     ) -> Result<PathBuf, HostError> {
         let link = self.state.link(host)?;
         let session = link.live_session().await?;
-        let target = ForwardTarget {
-            host: host.clone(),
-            address: address.to_owned(),
-            port,
-        };
+        let target = ForwardTarget { host: host.clone(), address: address.to_owned(), port };
         let mut open = self.open.lock().await;
-        if let Some(forward) = open
-            .get(&target)
-            .filter(|f| Arc::ptr_eq(&f.session, &session) && f.socket.exists())
+        if let Some(forward) =
+            open.get(&target).filter(|f| Arc::ptr_eq(&f.session, &session) && f.socket.exists())
         {
             return Ok(forward.socket.clone());
         }
-        let failed = |detail: String| HostError::Unreachable {
-            host: host.clone(),
-            detail,
-        };
+        let failed = |detail: String| HostError::Unreachable { host: host.clone(), detail };
         let name = crate::frame::nonce().map_err(|e| failed(e.to_string()))?;
-        let socket = self
-            .state
-            .settings
-            .control_state_dir
-            .join(format!("f{}", &name[..12]));
+        let socket = self.state.settings.control_state_dir.join(format!("f{}", &name[..12]));
         let (local, remote) = (
-            Socket::UnixSocket {
-                path: socket.clone().into(),
-            },
-            Socket::TcpSocket {
-                host: address.into(),
-                port,
-            },
+            Socket::UnixSocket { path: socket.clone().into() },
+            Socket::TcpSocket { host: address.into(), port },
         );
-        match timeout(
-            LIMIT,
-            session.request_port_forward(ForwardType::Local, local, remote),
-        )
-        .await
+        match timeout(LIMIT, session.request_port_forward(ForwardType::Local, local, remote)).await
         {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                return Err(failed(format!(
-                    "its port {port} cannot be forwarded: {error}"
-                )));
+                return Err(failed(format!("its port {port} cannot be forwarded: {error}")));
             }
             Err(_) => {
-                return Err(HostError::Timeout {
-                    host: host.clone(),
-                    limit_s: LIMIT.as_secs(),
-                });
+                return Err(HostError::Timeout { host: host.clone(), limit_s: LIMIT.as_secs() });
             }
         }
-        open.insert(
-            target,
-            OpenForward {
-                session,
-                socket: socket.clone(),
-            },
-        );
+        open.insert(target, OpenForward { session, socket: socket.clone() });
         Ok(socket)
     }
 }

@@ -22,24 +22,16 @@ pub struct FoundCopies {
 
 impl RealWorld {
     pub(crate) async fn search_host(&self, host: &HostName, query: &CopyQuery) -> SearchResult {
-        let (known, key) = (
-            &self.state.settings.found_copies.searches,
-            (host.clone(), query.clone()),
-        );
+        let (known, key) =
+            (&self.state.settings.found_copies.searches, (host.clone(), query.clone()));
         if let Some(result) = known.lock().await.get(&key) {
             return result.clone();
         }
-        let request = ProbeRequest {
-            copies: Some(query.clone()),
-            ..ProbeRequest::default()
-        };
+        let request = ProbeRequest { copies: Some(query.clone()), ..ProbeRequest::default() };
         let answer = async { self.state.access(host)?.probe(self, &request).await };
         let result = match answer.await {
             Ok(facts) => facts.copies,
-            Err(error) => SearchResult {
-                found: Vec::new(),
-                stops: vec![error.to_string()],
-            },
+            Err(error) => SearchResult { found: Vec::new(), stops: vec![error.to_string()] },
         };
         known.lock().await.insert(key, result.clone());
         result
@@ -56,21 +48,12 @@ impl RealWorld {
         if let Some(content) = known.lock().await.get(&key) {
             return content.clone();
         }
-        let file = TreeFile {
-            path: key.0.clone().into(),
-            size: found.size,
-            modified_s: found.modified_s,
-        };
-        let (tree, keys) = (
-            self.host_tree(host.clone(), host.as_str()),
-            self.backup_keys().without_asking(),
-        );
+        let file =
+            TreeFile { path: key.0.clone().into(), size: found.size, modified_s: found.modified_s };
+        let (tree, keys) =
+            (self.host_tree(host.clone(), host.as_str()), self.backup_keys().without_asking());
         let read = move || {
-            if is_whole {
-                read_whole(&tree, &file, &keys)
-            } else {
-                read_start(&tree, &file)
-            }
+            if is_whole { read_whole(&tree, &file, &keys) } else { read_start(&tree, &file) }
         };
         let mut content = tokio::task::spawn_blocking(read)
             .await

@@ -19,14 +19,9 @@ pub(crate) struct HostCache<T: PartialEq + Serialize> {
 impl<T: Clone + DeserializeOwned + PartialEq + Serialize> HostCache<T> {
     pub fn load(file: Option<PathBuf>) -> Self {
         let text = file.as_ref().and_then(|file| std::fs::read(file).ok());
-        let loaded: BTreeMap<_, _> = text
-            .and_then(|text| serde_json::from_slice(&text).ok())
-            .unwrap_or_default();
-        Self {
-            file,
-            entries: Mutex::new(loaded.clone()),
-            loaded,
-        }
+        let loaded: BTreeMap<_, _> =
+            text.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
+        Self { file, entries: Mutex::new(loaded.clone()), loaded }
     }
 
     pub fn get(&self, host: &HostName) -> Option<T> {

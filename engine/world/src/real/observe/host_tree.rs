@@ -68,20 +68,16 @@ impl HostTree {
     ) -> io::Result<Sent> {
         let path = path.to_string_lossy();
         let path = path.strip_prefix(&self.prefix).unwrap_or(&path);
-        let sent = self
-            .world
-            .receive(&self.host, self.world.transfer(), |context| {
-                compile(context, path)
-            });
+        let sent =
+            self.world.receive(&self.host, self.world.transfer(), |context| compile(context, path));
         self.runtime.block_on(sent).map_err(io::Error::other)
     }
 }
 
 impl FileTree for HostTree {
     fn list(&self, path: &Path) -> io::Result<Vec<TreeFile>> {
-        let sent = self.ask(path, |context, path| {
-            runbook_host::list_files(context, path, MAX_TREE_FILES)
-        })?;
+        let sent = self
+            .ask(path, |context, path| runbook_host::list_files(context, path, MAX_TREE_FILES))?;
         let parse = |(size, rest): &(u64, String)| {
             let (modified_s, path) = rest.split_once(' ')?;
             Some(TreeFile {
@@ -90,11 +86,7 @@ impl FileTree for HostTree {
                 modified_s: modified_s.parse().ok()?,
             })
         };
-        sent.files
-            .iter()
-            .map(parse)
-            .collect::<Option<_>>()
-            .ok_or_else(incomplete)
+        sent.files.iter().map(parse).collect::<Option<_>>().ok_or_else(incomplete)
     }
 
     fn block(&self, path: &Path, number: u64) -> io::Result<Vec<u8>> {
@@ -105,10 +97,7 @@ impl FileTree for HostTree {
     }
 
     fn open(&self, path: &Path) -> io::Result<File> {
-        self.ask(path, runbook_host::send_upload)?
-            .database
-            .ok_or_else(incomplete)?
-            .reopen()
+        self.ask(path, runbook_host::send_upload)?.database.ok_or_else(incomplete)?.reopen()
     }
 }
 

@@ -130,9 +130,7 @@ impl Observe for RealWorld {
     }
 
     async fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> Result<StoredData, String> {
-        Box::pin(self.read_disk(spec, query))
-            .await
-            .map_err(|error| error.to_string())
+        Box::pin(self.read_disk(spec, query)).await.map_err(|error| error.to_string())
     }
 
     async fn search_copies(&self, host: &HostName, query: &CopyQuery) -> SearchResult {
@@ -158,9 +156,7 @@ impl Observe for RealWorld {
 
     async fn leases(&self, place: &SearchPlace) -> Option<Leases> {
         let file = Box::pin(self.fetch_database(place)).await.ok()?;
-        tokio::task::spawn_blocking(|| leases_in_file(file))
-            .await
-            .ok()?
+        tokio::task::spawn_blocking(|| leases_in_file(file)).await.ok()?
     }
 
     async fn search(&self, place: &SearchPlace, search: Search) -> Option<Found> {
@@ -173,8 +169,7 @@ impl Observe for RealWorld {
                 found.await.ok()?
             }
             SearchPlace::File(path) => {
-                self.with_snapshot(path, move |file| search_file(file, &search))
-                    .await
+                self.with_snapshot(path, move |file| search_file(file, &search)).await
             }
         }
     }
@@ -200,26 +195,15 @@ impl Observe for RealWorld {
         // Hashing a large file would block the async threads.
         let state = Arc::clone(&self.state);
         // The members' probes report a password file that can't be read.
-        let user = self
-            .specs
-            .values()
-            .find_map(|spec| self.members.user(spec).ok()?);
+        let user = self.specs.values().find_map(|spec| self.members.user(spec).ok()?);
         let read = move || {
             let (unpacked, settings) = (&state.snapshots, &state.settings);
-            snapshot_facts(
-                &file,
-                expected.as_deref(),
-                unpacked,
-                settings,
-                user.as_ref(),
-            )
+            snapshot_facts(&file, expected.as_deref(), unpacked, settings, user.as_ref())
         };
-        tokio::task::spawn_blocking(read)
-            .await
-            .unwrap_or_else(|error| SnapshotFacts {
-                refused: vec![format!("reading it failed: {error}")],
-                ..SnapshotFacts::default()
-            })
+        tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| SnapshotFacts {
+            refused: vec![format!("reading it failed: {error}")],
+            ..SnapshotFacts::default()
+        })
     }
 
     async fn keys(
@@ -299,10 +283,9 @@ impl RealWorld {
                 }
                 Some(probe) = Box::pin(self.await_leaderless(spec)) => probe,
             },
-            Err(error) => MemberProbe::Silent {
-                cause: SilentCause::NoCertificate,
-                detail: error.to_string(),
-            },
+            Err(error) => {
+                MemberProbe::Silent { cause: SilentCause::NoCertificate, detail: error.to_string() }
+            }
         }
     }
 
@@ -336,14 +319,7 @@ impl RealWorld {
         request: &ProbeRequest,
     ) -> Result<HostFacts, HostError> {
         let host = link.host();
-        let mut asked = self
-            .state
-            .containers
-            .lock()
-            .await
-            .get(host)
-            .cloned()
-            .flatten();
+        let mut asked = self.state.containers.lock().await.get(host).cloned().flatten();
         let known = self.state.named_files.lock().await.get(host).cloned();
         let mut named = known.unwrap_or_default();
         for _ in 0..MOST_PROBES {
@@ -358,18 +334,10 @@ impl RealWorld {
             let has_unread_files = now_named != named;
             if has_unread_files {
                 named = now_named;
-                self.state
-                    .named_files
-                    .lock()
-                    .await
-                    .insert(host.clone(), named.clone());
+                self.state.named_files.lock().await.insert(host.clone(), named.clone());
             }
             if member.is_some() && needed != asked {
-                self.state
-                    .containers
-                    .lock()
-                    .await
-                    .insert(host.clone(), needed.clone());
+                self.state.containers.lock().await.insert(host.clone(), needed.clone());
                 asked = needed;
                 continue;
             }
@@ -397,10 +365,7 @@ impl RealWorld {
         named: &NamedFiles,
     ) -> Result<(NamedFiles, (HostFacts, KnownTools, Option<ContainerQuery>)), HostError> {
         let host = link.host();
-        let garbled = |detail: String| HostError::Garbled {
-            host: host.clone(),
-            detail,
-        };
+        let garbled = |detail: String| HostError::Garbled { host: host.clone(), detail };
         let known_tools = self.state.tools.get(host).unwrap_or_default();
         let nonce = frame::nonce().map_err(|e| garbled(e.to_string()))?;
         let cluster = request.cluster.as_deref().unwrap_or("");
@@ -409,14 +374,7 @@ impl RealWorld {
             etcd_login: login.as_ref(),
             ..self.context(&nonce, host, cluster, "")
         };
-        let system = self
-            .state
-            .systems
-            .lock()
-            .await
-            .get(host)
-            .cloned()
-            .unwrap_or_default();
+        let system = self.state.systems.lock().await.get(host).cloned().unwrap_or_default();
         let program = runbook_host::probe(&context, request, member, &known_tools, &system, named)
             .map_err(|e| garbled(e.to_string()))?;
         // Connect first, so that connecting doesn't count as a clock difference.
@@ -440,10 +398,7 @@ impl RealWorld {
                 link.release(channel);
                 let mut filters = self.state.log_filters.lock().await;
                 answers.redact_logs(filters.entry(host.clone()).or_default());
-                return Ok((
-                    answers.named_files(named),
-                    answers.finish(began_ms, clock_ms),
-                ));
+                return Ok((answers.named_files(named), answers.finish(began_ms, clock_ms)));
             }
         }
         let noise = frames.noise();
@@ -454,8 +409,6 @@ impl RealWorld {
 
 /// Milliseconds since the epoch.
 pub(crate) fn now_ms() -> i64 {
-    let since_epoch = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
 }

@@ -64,12 +64,8 @@ enum Source {
     Snapshot,
 }
 
-const CHEAPEST_FIRST: [Source; 4] = [
-    Source::Database,
-    Source::PodLog,
-    Source::RaftFiles,
-    Source::Snapshot,
-];
+const CHEAPEST_FIRST: [Source; 4] =
+    [Source::Database, Source::PodLog, Source::RaftFiles, Source::Snapshot];
 
 impl RealWorld {
     pub(crate) async fn read_votes(&self, cluster: &ClusterView, reading: VoteReading) -> Votes {
@@ -86,9 +82,7 @@ impl RealWorld {
             votes.unchecked = self.try_sources(cluster, &listed, reading).await.err();
         }
         let known = self.state.votes.by_id();
-        votes
-            .voteless
-            .extend(listed.iter().filter(|id| known.get(id) == Some(&false)));
+        votes.voteless.extend(listed.iter().filter(|id| known.get(id) == Some(&false)));
         votes
     }
 
@@ -127,10 +121,7 @@ impl RealWorld {
                 if let (Source::Database, Ok(config)) = (source, &mut config) {
                     config.learners.clear();
                 }
-                if config
-                    .as_ref()
-                    .is_ok_and(|config| !config.learners.is_disjoint(listed))
-                {
+                if config.as_ref().is_ok_and(|config| !config.learners.is_disjoint(listed)) {
                     tokio::time::sleep(WRITE_DELAY).await;
                     config = read().await;
                 }
@@ -181,10 +172,7 @@ impl RealWorld {
             Source::Database if has_shell && is_in_database => self.config_in_database(spec).await,
             Source::RaftFiles if has_shell => self.config_in_raft_files(spec, status).await,
             Source::PodLog => match self.state.access(&spec.host) {
-                Ok(access) => access
-                    .logged_raft_config(status.member_id)
-                    .await
-                    .map_err(text),
+                Ok(access) => access.logged_raft_config(status.member_id).await.map_err(text),
                 Err(_) => Ok(RaftConfig::default()),
             },
             Source::Snapshot if is_in_database => {
@@ -209,9 +197,7 @@ impl RealWorld {
         if sent.stamp.is_none() {
             return Ok(RaftConfig::default());
         }
-        self.read_in_blocks(spec, sent.size, sent.block, stored_config)
-            .await
-            .map_err(text)?
+        self.read_in_blocks(spec, sent.size, sent.block, stored_config).await.map_err(text)?
     }
 
     /// Only has the members whose role is settled. The WAL may have hundreds of megabytes, so it is only
@@ -245,9 +231,8 @@ impl RealWorld {
         &self,
         spec: &MemberSpec,
     ) -> Result<(Membership, u64), String> {
-        let sent = self.receive_briefly(&spec.host, |context| {
-            runbook_host::send_raft_snapshot(context, spec)
-        });
+        let sent = self
+            .receive_briefly(&spec.host, |context| runbook_host::send_raft_snapshot(context, spec));
         match sent.await.map_err(text)?.database {
             Some(file) => Membership::from_snap_file(&std::fs::read(file.path()).map_err(text)?)
                 .ok_or_else(|| format!("the Raft snapshot on {} is corrupt", spec.host)),
@@ -264,10 +249,7 @@ impl RealWorld {
     ) -> Result<bool, String> {
         // A client's value may match, too. That only costs the transfer.
         let ids: Vec<_> = ids.iter().map(u64::to_string).collect();
-        let update = format!(
-            r#"[{{]"id":({}),"peerURLs":[[]("[^"]*",?)*][}}]"#,
-            ids.join("|")
-        );
+        let update = format!(r#"[{{]"id":({}),"peerURLs":[[]("[^"]*",?)*][}}]"#, ids.join("|"));
         let sent = self.receive(&spec.host, self.transfer(), |context| {
             runbook_host::search_log(context, spec, index, &update)
         });
@@ -277,10 +259,7 @@ impl RealWorld {
 
 fn listed_voters(status: &MemberStatus) -> BTreeSet<u64> {
     let members = status.members.iter().flatten();
-    members
-        .filter(|member| !member.is_learner)
-        .map(|member| member.id)
-        .collect()
+    members.filter(|member| !member.is_learner).map(|member| member.id).collect()
 }
 
 fn stored_config(database: Result<KeyHistory, String>) -> Result<RaftConfig, String> {

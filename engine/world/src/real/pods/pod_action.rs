@@ -19,10 +19,7 @@ use crate::real::host_access::HostAccess;
 impl OrderExecutor<'_> {
     /// Starts the maintenance pod again if it was lost, or if the member has moved to another node.
     pub(crate) async fn follow_pod(&self) -> Result<(), HostError> {
-        match (
-            self.world.state.access(self.host),
-            self.world.maintained(self.host),
-        ) {
+        match (self.world.state.access(self.host), self.world.maintained(self.host)) {
             (Ok(HostAccess::Pod(pod)), Some(spec)) => {
                 // Its preparation would remove the lock of a later run from the claim.
                 let Order { run, journal, .. } = self.order;
@@ -41,16 +38,12 @@ impl OrderExecutor<'_> {
         let Some(lock) = pod.lock_of(&self.order.run).await? else {
             return Ok(());
         };
-        let only_turn = JournalUpdate {
-            turn: self.order.journal.turn,
-            ..JournalUpdate::default()
-        };
+        let only_turn = JournalUpdate { turn: self.order.journal.turn, ..JournalUpdate::default() };
         let cluster = &self.order.cluster;
         let answer = self.world.take_lock(self.host, cluster, &lock, &only_turn);
-        answer.await?.map_err(|holder| HostError::Fenced {
-            host: self.host.clone(),
-            lock: Some(holder),
-        })
+        answer
+            .await?
+            .map_err(|holder| HostError::Fenced { host: self.host.clone(), lock: Some(holder) })
     }
 
     /// `Err` means that nothing was started.
@@ -77,26 +70,15 @@ impl OrderExecutor<'_> {
 
     async fn reach_state(&self, pod: &Pod, key: &PartKey, at: usize) -> Result<Outcome, HostError> {
         // INVARIANT: `parts` only makes such a part of this action.
-        let Action::Pod {
-            state,
-            join,
-            wait_s,
-            ..
-        } = &self.order.actions[at]
-        else {
+        let Action::Pod { state, join, wait_s, .. } = &self.order.actions[at] else {
             unreachable!("not a pod")
         };
         let deadline = match wait_s {
             0 => self.deadline.at(),
-            _ => self
-                .deadline
-                .at()
-                .min(Instant::now() + Duration::from_secs(*wait_s)),
+            _ => self.deadline.at().min(Instant::now() + Duration::from_secs(*wait_s)),
         };
-        let (spec, is_restart) = (
-            self.world.maintained(self.host),
-            *state == ServiceState::Restarted,
-        );
+        let (spec, is_restart) =
+            (self.world.maintained(self.host), *state == ServiceState::Restarted);
         if let Some(spec) = spec.filter(|_| is_restart || *state == ServiceState::Stopped) {
             let is_blocked = pod.block_hook(spec).await?;
             // The next pod must wait until the block is gone, because its scripts don't expect one.
@@ -122,8 +104,7 @@ impl OrderExecutor<'_> {
         pod.lend_labels(false).await?;
         let is_held = pod.is_held().await?;
         if let Some(spec) = spec.filter(|_| is_held) {
-            pod.renew_notes(spec, self.member_id_on_claim(spec).await?)
-                .await?;
+            pod.renew_notes(spec, self.member_id_on_claim(spec).await?).await?;
         }
         // An undo releases the pods in reverse order, so the next pod may not be created yet.
         let is_deferred = self.order.undo && pod.waits_for_earlier_pod().await?;

@@ -58,10 +58,7 @@ impl RealWorld {
         let mut facts = facts?;
         if request.copies.is_some() {
             // The search replaces this.
-            facts
-                .copies
-                .stops
-                .push("its volumes can't be read".to_owned());
+            facts.copies.stops.push("its volumes can't be read".to_owned());
         }
         let Some(link) = link else { return Ok(facts) };
         let on_claim = ProbeRequest {
@@ -179,9 +176,7 @@ impl RealWorld {
         }
         self.leave_claim(pod, ShellState::Unknown).await?;
         let facts = pod.probe(&ProbeRequest::default(), None).await.ok();
-        let held = facts
-            .and_then(|facts| facts.pod)
-            .filter(|pod| pod.held_by.is_some());
+        let held = facts.and_then(|facts| facts.pod).filter(|pod| pod.held_by.is_some());
         broken.release_command = held.map(|pod| pod.release_command());
         Ok(broken)
     }
@@ -190,10 +185,8 @@ impl RealWorld {
     /// with a held member, so that `status` can read the disk and the journal.
     async fn leave_claim(&self, pod: &Pod, state: ShellState) -> Result<(), HostError> {
         if let Some((spec, link)) = self.maintained(pod.host()).zip(pod.link()) {
-            let request = ProbeRequest {
-                data_dirs: vec![spec.data_dir.clone()],
-                ..ProbeRequest::default()
-            };
+            let request =
+                ProbeRequest { data_dirs: vec![spec.data_dir.clone()], ..ProbeRequest::default() };
             let found = self.probe_by_shell(link, &request).await.ok();
             if let Some(dir) = found.and_then(|mut facts| facts.data_dirs.remove(&spec.data_dir)) {
                 let receipt = dir.origin.map(|origin| RestoreReceipt {

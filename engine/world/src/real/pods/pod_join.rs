@@ -87,28 +87,17 @@ impl OrderExecutor<'_> {
         if self.await_member(pod, most_exits, deadline).await? {
             return Ok(DONE);
         }
-        Ok(failed(format!(
-            "its pod doesn't serve after the join; {STATUS} shows its log"
-        )))
+        Ok(failed(format!("its pod doesn't serve after the join; {STATUS} shows its log")))
     }
 
     /// The order's changes of the cluster after this action. Each of them can be repeated.
     fn later_changes(&self, at: usize) -> impl Iterator<Item = (ChangeTarget<'_>, &ClusterChange)> {
         self.order.actions[at..].iter().filter_map(|action| {
-            let Action::ChangeCluster {
-                change,
-                cluster_id,
-                through,
-            } = action
-            else {
+            let Action::ChangeCluster { change, cluster_id, through } = action else {
                 return None;
             };
             Some((
-                ChangeTarget {
-                    id: cluster_id.as_deref(),
-                    through,
-                    deadline: self.deadline.at(),
-                },
+                ChangeTarget { id: cluster_id.as_deref(), through, deadline: self.deadline.at() },
                 change,
             ))
         })
@@ -117,10 +106,7 @@ impl OrderExecutor<'_> {
     async fn promote_now(&self, at: usize) -> Outcome {
         let changes: Vec<_> = self.later_changes(at).collect();
         for (target, change) in changes {
-            let ClusterChange::PromoteMember {
-                member, peer_urls, ..
-            } = change
-            else {
+            let ClusterChange::PromoteMember { member, peer_urls, .. } = change else {
                 continue;
             };
             if self.is_listed_as_voter(target, peer_urls).await {
@@ -136,11 +122,7 @@ impl OrderExecutor<'_> {
     /// After an interrupted attempt, the cluster may have no leader until this member starts. The
     /// step's own promotion checks the vote afterward.
     async fn is_listed_as_voter(&self, target: ChangeTarget<'_>, peer_urls: &[String]) -> bool {
-        let Some(spec) = target
-            .through
-            .first()
-            .and_then(|host| self.world.specs.get(host))
-        else {
+        let Some(spec) = target.through.first().and_then(|host| self.world.specs.get(host)) else {
             return false;
         };
         let MemberProbe::Serving(status) =

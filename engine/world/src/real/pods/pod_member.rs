@@ -58,8 +58,5 @@ pub(crate) async fn credentials(
         cert: pod.file(cert).await?,
         key: pod.file(key).await?.into(),
     };
-    Ok(Credentials::from_host(
-        &format!("{}:{cert}", spec.host),
-        &pem,
-    )?)
+    Ok(Credentials::from_host(&format!("{}:{cert}", spec.host), &pem)?)
 }

@@ -31,9 +31,8 @@ impl UnpackedSnapshots {
         earlier: EarlierRevision<'_>,
         keys: &BackupKeys,
     ) -> Result<Arc<CutSnapshot>, String> {
-        let original = self
-            .open(Path::new(earlier.snapshot), keys)
-            .map_err(|error| with_help(&error))?;
+        let original =
+            self.open(Path::new(earlier.snapshot), keys).map_err(|error| with_help(&error))?;
         let (name, source) = (earlier.to_string(), earlier.snapshot);
         let mut cuts = self.cuts.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = cuts.get(&name) {
@@ -47,12 +46,7 @@ impl UnpackedSnapshots {
         let verified = verify_snapshot(&file.path(), None, ALLOW)
             .map_err(|error| format!("`{name}`: {error}; {}", error.help()))?;
         let facts = OnceLock::new();
-        let snapshot = Arc::new(CutSnapshot {
-            file,
-            verified,
-            cut,
-            facts,
-        });
+        let snapshot = Arc::new(CutSnapshot { file, verified, cut, facts });
         cuts.insert(name, Arc::clone(&snapshot));
         Ok(snapshot)
     }
@@ -65,10 +59,7 @@ impl UnpackedSnapshots {
         settings: &WorldSettings,
         user: Option<&EtcdUser>,
     ) -> SnapshotFacts {
-        let refused = |why| SnapshotFacts {
-            refused: vec![why],
-            ..SnapshotFacts::default()
-        };
+        let refused = |why| SnapshotFacts { refused: vec![why], ..SnapshotFacts::default() };
         let snapshot = match self.cut(earlier, &settings.backup_keys) {
             Ok(snapshot) => snapshot,
             Err(why) => return refused(why),
@@ -79,9 +70,7 @@ impl UnpackedSnapshots {
             let manifest = manifest.filter(|manifest| manifest.sha256 == *original);
             SnapshotFacts {
                 has_hash: snapshot.cut.source_has_hash,
-                taken_s: manifest
-                    .as_ref()
-                    .and_then(|m| Some(m.taken_at()?.as_second())),
+                taken_s: manifest.as_ref().and_then(|m| Some(m.taken_at()?.as_second())),
                 source: manifest.map(|manifest| source(manifest, settings)),
                 cut: Some(CutFacts {
                     original_sha256: original.clone(),

@@ -43,10 +43,7 @@ impl SavedKeys for SnapshotKeys {
             return Ok(None);
         };
         Ok(Some(StoredKey {
-            value: self
-                .history
-                .value(version)
-                .map_err(|error| error.to_string())?,
+            value: self.history.value(version).map_err(|error| error.to_string())?,
             create_revision: version.create_revision,
             mod_revision: version.mod_revision,
             version: version.version,
@@ -104,9 +101,8 @@ impl RealWorld {
                 let keys = self.snapshot_keys(path, query.revision, is_wanted).await?;
                 let mut saved = KeyList::new();
                 for key in keys.versions.keys() {
-                    let found = keys
-                        .get(key)
-                        .map_err(|why| source_problem(why, "use another snapshot"))?;
+                    let found =
+                        keys.get(key).map_err(|why| source_problem(why, "use another snapshot"))?;
                     add(&mut saved, key.clone(), &found.unwrap_or_default())?;
                 }
                 (keys.revision, saved)
@@ -118,11 +114,7 @@ impl RealWorld {
             }
         };
         let live = self.cluster_keys(query, None, members).await?;
-        Ok(ComparedKeys {
-            revision,
-            saved,
-            ..live
-        })
+        Ok(ComparedKeys { revision, saved, ..live })
     }
 
     async fn cluster_keys(
@@ -131,10 +123,7 @@ impl RealWorld {
         revision: Option<i64>,
         members: &[MemberSpec],
     ) -> Result<ComparedKeys, KeysProblem> {
-        let specs = members
-            .iter()
-            .map(|spec| (spec.host.clone(), spec.clone()))
-            .collect();
+        let specs = members.iter().map(|spec| (spec.host.clone(), spec.clone())).collect();
         let api = MemberKeys::new(&self.members, &specs);
         let mut why = "no voter responds".to_owned();
         for spec in members {
@@ -171,10 +160,8 @@ impl RealWorld {
         path: &str,
         prefix: &'static str,
     ) -> Option<Vec<String>> {
-        let keys = self
-            .snapshot_keys(path, None, |key| key.starts_with(prefix.as_bytes()))
-            .await
-            .ok()?;
+        let keys =
+            self.snapshot_keys(path, None, |key| key.starts_with(prefix.as_bytes())).await.ok()?;
         let names = keys
             .versions
             .keys()
@@ -191,9 +178,7 @@ impl RealWorld {
     ) -> Result<SnapshotKeys, KeysProblem> {
         let (state, path) = (Arc::clone(&self.state), path.to_owned());
         let read = move || {
-            let file = state
-                .snapshots
-                .open(Path::new(&path), &state.settings.backup_keys);
+            let file = state.snapshots.open(Path::new(&path), &state.settings.backup_keys);
             let file = file.map_err(|error| source_problem(error.to_string(), &error.help()))?;
             let read = || -> Result<_, HistoryError> {
                 let history = KeyHistory::open(file.path())?;
@@ -201,23 +186,17 @@ impl RealWorld {
                 let mut versions = BTreeMap::new();
                 for summary in history.keys(revision, is_wanted) {
                     let summary = summary?;
-                    versions.extend(
-                        summary
-                            .live()
-                            .map(|put| (KeyName(summary.key.to_vec()), *put)),
-                    );
+                    versions
+                        .extend(summary.live().map(|put| (KeyName(summary.key.to_vec()), *put)));
                     if versions.len() > MAX_KEYS {
                         break;
                     }
                 }
                 match history.damage() {
                     Some(damage) => Err(HistoryError::Unreadable(damage.clone())),
-                    None => Ok(SnapshotKeys {
-                        history,
-                        revision,
-                        versions,
-                        _file: Arc::clone(&file),
-                    }),
+                    None => {
+                        Ok(SnapshotKeys { history, revision, versions, _file: Arc::clone(&file) })
+                    }
                 }
             };
             read().map_err(|error| source_problem(format!("`{path}`: {error}"), error.help()))
@@ -240,11 +219,7 @@ impl RealWorld {
             Ok(None) => Outcome::Done { changed: false },
             Err(reason) => failed(reason),
         };
-        KeyReport {
-            outcome,
-            warning: None,
-            written: restore.written.clone(),
-        }
+        KeyReport { outcome, warning: None, written: restore.written.clone() }
     }
 
     /// Changes nothing. Files that can't be read are left to the undo itself, which reports them.
@@ -278,27 +253,17 @@ impl RealWorld {
         let source = if !restore.has_source() {
             None
         } else {
-            match self
-                .planned_keys(restore, &restore.source, sha256, revision)
-                .await
-            {
+            match self.planned_keys(restore, &restore.source, sha256, revision).await {
                 Err(_) if undo && restore.written.knows_all(count) => None,
                 source => Some(source?),
             }
         };
         let backup = match restore.needs_backup() {
-            true => Some(
-                self.planned_keys(restore, &restore.backup, None, None)
-                    .await?,
-            ),
+            true => Some(self.planned_keys(restore, &restore.backup, None, None).await?),
             false => None,
         };
         let view = Box::pin(self.observe_quotas()).await;
-        Ok(Some(JobInput {
-            source,
-            backup,
-            view,
-        }))
+        Ok(Some(JobInput { source, backup, view }))
     }
 
     /// Before etcd 3.6, only a member's host knows its quota. The hosts of silent members aren't
@@ -307,10 +272,7 @@ impl RealWorld {
         let members = self.specs.keys().cloned().collect();
         let needs = &needs(&Guard::BelowQuota { members }, &self.specs);
         let answers = join_all(self.specs.values().map(|spec| async move {
-            let member = self
-                .members
-                .probe_among(&self.specs, spec, needs.query)
-                .await;
+            let member = self.members.probe_among(&self.specs, spec, needs.query).await;
             let facts = match (&member, needs.hosts.get(&spec.host)) {
                 (MemberProbe::Serving(status), Some(request)) if status.quota.is_none() => {
                     Some((spec.host.clone(), self.probe(&spec.host, request).await))
@@ -319,10 +281,7 @@ impl RealWorld {
             };
             (spec.host.clone(), member, facts)
         }));
-        let mut view = View {
-            specs: self.specs.as_ref().clone(),
-            ..View::default()
-        };
+        let mut view = View { specs: self.specs.as_ref().clone(), ..View::default() };
         for (host, member, facts) in answers.await {
             view.cluster.members.insert(host, member);
             view.hosts.extend(facts);
@@ -352,14 +311,8 @@ impl RealWorld {
         if !refused.is_empty() {
             return Err(format!("`{path}` can't be used: {}", refused.join("; ")));
         }
-        let names: BTreeSet<_> = restore
-            .keys
-            .iter()
-            .map(|planned| planned.key.0.clone())
-            .collect();
-        let keys = self
-            .snapshot_keys(path, revision, move |key| names.contains(key))
-            .await;
+        let names: BTreeSet<_> = restore.keys.iter().map(|planned| planned.key.0.clone()).collect();
+        let keys = self.snapshot_keys(path, revision, move |key| names.contains(key)).await;
         keys.map_err(|problem| match problem {
             KeysProblem::Source { why, help } => format!("{why}; {help}"),
             _ => format!("`{path}` can't be read"),

@@ -64,9 +64,7 @@ impl RealWorld {
     pub async fn count_losses(&self, plan: &mut Plan, view: &View) {
         let Some(stake) = Stake::of(plan) else { return };
         let hidden = stake.hidden_deletions(view);
-        let doubts = hidden
-            .iter()
-            .map(|(copy, count)| perhaps_deleted(copy, *count));
+        let doubts = hidden.iter().map(|(copy, count)| perhaps_deleted(copy, *count));
         plan.forecast.other_copies.extend(doubts);
         let Some(kept) = stake.replacement(view) else {
             return;
@@ -76,24 +74,12 @@ impl RealWorld {
             id: Some(CopyId::File(backup.path.clone())),
             ..DataCopy::of_backup(backup)
         });
-        let count = |copy| {
-            Count {
-                world: self,
-                plan,
-                view,
-                kept: &kept,
-                copy,
-                began,
-                total: None,
-            }
-            .run()
-        };
+        let count =
+            |copy| Count { world: self, plan, view, kept: &kept, copy, began, total: None }.run();
         let mut counts = join_all(copies.iter().chain(&in_doubt).map(count)).await;
         let forecast = &mut plan.forecast;
         let earlier = in_doubt.iter().zip(counts.split_off(copies.len()));
-        forecast
-            .other_copies
-            .extend(earlier.filter_map(|(copy, keys)| only_in(copy, keys)));
+        forecast.other_copies.extend(earlier.filter_map(|(copy, keys)| only_in(copy, keys)));
         forecast.users = lost_users(&kept, &copies);
         for (copy, keys) in copies.iter().zip(counts) {
             if copy.host().is_some() && forecast.keys.is_none() {
@@ -105,14 +91,8 @@ impl RealWorld {
         }
         let unread = unread_copies(view, view.written_s(&kept)).into_iter();
         for copy in unread.filter(|copy| copy.is_promising).take(MOST_NAMED) {
-            let keys = KeyCount::Unknown {
-                why: copy.why,
-                total: None,
-            };
-            forecast.other_copies.push(CountedCopy {
-                name: copy.path,
-                keys,
-            });
+            let keys = KeyCount::Unknown { why: copy.why, total: None };
+            forecast.other_copies.push(CountedCopy { name: copy.path, keys });
         }
         // These lose nothing, and are only listed to say what was compared.
         let others = found::in_state(view, CopyState::is_unused)
@@ -122,10 +102,7 @@ impl RealWorld {
         for copy in others
             .filter(|copy| copy.id != kept.id && data::compare(&kept, copy) == Comparison::Contains)
         {
-            let (name, keys) = (
-                copy.source.to_string(),
-                KeyCount::Counted(KeyLoss::default()),
-            );
+            let (name, keys) = (copy.source.to_string(), KeyCount::Counted(KeyLoss::default()));
             forecast.other_copies.push(CountedCopy { name, keys });
         }
         for (host, why) in stake.unread_disks(view) {
@@ -143,10 +120,7 @@ fn perhaps_deleted(copy: &DataCopy<'_>, count: u64) -> CountedCopy {
     };
     CountedCopy {
         name: copy.source.to_string(),
-        keys: KeyCount::Counted(KeyLoss {
-            incomplete: Some(why),
-            ..KeyLoss::default()
-        }),
+        keys: KeyCount::Counted(KeyLoss { incomplete: Some(why), ..KeyLoss::default() }),
     }
 }
 
@@ -154,11 +128,9 @@ fn perhaps_deleted(copy: &DataCopy<'_>, count: u64) -> CountedCopy {
 fn only_in(earlier: &DataCopy<'_>, keys: KeyCount) -> Option<CountedCopy> {
     let keys = match keys {
         KeyCount::Counted(KeyLoss { new: 0, .. }) => return None,
-        KeyCount::Counted(KeyLoss { new, prefixes, .. }) => KeyCount::Counted(KeyLoss {
-            new,
-            prefixes,
-            ..KeyLoss::default()
-        }),
+        KeyCount::Counted(KeyLoss { new, prefixes, .. }) => {
+            KeyCount::Counted(KeyLoss { new, prefixes, ..KeyLoss::default() })
+        }
         unknown @ KeyCount::Unknown { .. } => unknown,
     };
     Some(CountedCopy {
@@ -188,11 +160,7 @@ impl Count<'_> {
     }
 
     fn limit(&self) -> Duration {
-        if self.plan.quorum_before.holds() || self.is_small() {
-            LIMIT
-        } else {
-            EMERGENCY_LIMIT
-        }
+        if self.plan.quorum_before.holds() || self.is_small() { LIMIT } else { EMERGENCY_LIMIT }
     }
 
     fn deadline(&self) -> Instant {
@@ -204,15 +172,9 @@ impl Count<'_> {
         let why = match timeout_at(deadline.into(), Box::pin(self.diff())).await {
             Ok(Ok(loss)) => return KeyCount::Counted(loss),
             Ok(Err(why)) if Instant::now() < deadline => why,
-            _ => format!(
-                "comparing the keys takes more than {} s",
-                self.limit().as_secs()
-            ),
+            _ => format!("comparing the keys takes more than {} s", self.limit().as_secs()),
         };
-        KeyCount::Unknown {
-            why,
-            total: self.total,
-        }
+        KeyCount::Unknown { why, total: self.total }
     }
 
     async fn diff(&mut self) -> Result<KeyLoss, String> {
@@ -223,10 +185,7 @@ impl Count<'_> {
             (*source == backup?.path).then_some(removal)
         });
         if !kept.pending_writes.is_empty() {
-            return Err(format!(
-                "the WAL of {} has to be applied first",
-                kept.source
-            ));
+            return Err(format!("the WAL of {} has to be applied first", kept.source));
         }
         let live = self.list().await?;
         // In another history, the same revision may have written another value.
@@ -234,19 +193,11 @@ impl Count<'_> {
             && data::compare(copy, kept) != Comparison::Contains;
         let incomplete = match copy.pending_writes.len() {
             0 => lacks_values.then(|| "values weren't compared".to_owned()),
-            1 => Some(format!(
-                "1 more write is only in the WAL of {}",
-                copy.source
-            )),
-            count => Some(format!(
-                "{count} more writes are only in the WAL of {}",
-                copy.source
-            )),
+            1 => Some(format!("1 more write is only in the WAL of {}", copy.source)),
+            count => Some(format!("{count} more writes are only in the WAL of {}", copy.source)),
         };
         let loss = self
-            .read(kept, move |saved| {
-                compare(live, saved, &removal.unwrap_or_default())
-            })
+            .read(kept, move |saved| compare(live, saved, &removal.unwrap_or_default()))
             .await?;
         Ok(KeyLoss { incomplete, ..loss })
     }
@@ -270,19 +221,12 @@ impl Count<'_> {
     /// None if the member refuses, as it does during a CORRUPT alarm.
     async fn list_served(&mut self, host: &HostName) -> Option<Listing> {
         let api = MemberKeys::new(&self.world.members, &self.view.specs);
-        let (keys, revision) = api
-            .count(
-                host,
-                self.plan.quorum_before.holds() && self.copy.is_working,
-            )
-            .await
-            .ok()?;
+        let (keys, revision) =
+            api.count(host, self.plan.quorum_before.holds() && self.copy.is_working).await.ok()?;
         self.total = Some(keys);
         let page = keys.saturating_mul(PAGE_BYTES) / self.copy.database.size.max(1);
         let page = page.clamp(16, 20_000).cast_signed();
-        api.mod_revisions(host, revision, page, self.is_small())
-            .await
-            .ok()
+        api.mod_revisions(host, revision, page, self.is_small()).await.ok()
     }
 
     /// Fetches a copy's database, and reads it until the deadline.
@@ -302,29 +246,23 @@ impl Count<'_> {
                 runbook_model::units::bytes(size)
             ));
         }
-        let place = match (
-            copy.id
-                .as_ref()
-                .and_then(|id| SearchPlace::from_id(id, self.view)),
-            name,
-        ) {
-            (Some(SearchPlace::Member(spec)), _) if !copy.is_working => SearchPlace::Disk(spec),
-            (Some(place), _) => place,
-            (None, Source::Backup(backup)) => SearchPlace::File(backup.path.clone()),
-            (None, Source::File(..)) => return Err("fetching it would take too long".to_owned()),
-            (None, _) => return Err(format!("the database of {name} is corrupt or missing")),
-        };
+        let place =
+            match (copy.id.as_ref().and_then(|id| SearchPlace::from_id(id, self.view)), name) {
+                (Some(SearchPlace::Member(spec)), _) if !copy.is_working => SearchPlace::Disk(spec),
+                (Some(place), _) => place,
+                (None, Source::Backup(backup)) => SearchPlace::File(backup.path.clone()),
+                (None, Source::File(..)) => {
+                    return Err("fetching it would take too long".to_owned());
+                }
+                (None, _) => return Err(format!("the database of {name} is corrupt or missing")),
+            };
         let file = self.world.fetch_database(&place).await.map_err(text)?;
         let read = spawn_blocking(move || {
             let history = KeyHistory::of_source(TimedFile { file, deadline }).map_err(text)?;
             let result = read(&history).map_err(text)?;
-            history
-                .damage()
-                .map_or(Ok(result), |damage| Err(text(damage)))
+            history.damage().map_or(Ok(result), |damage| Err(text(damage)))
         });
-        let read = read
-            .await
-            .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+        let read = read.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
         read.map_err(|error| format!("the keys of {name} can't be read: {error}"))
     }
 }
@@ -353,9 +291,7 @@ fn compare(
     if !removal.is_empty() {
         let leases = saved.leases()?.into_iter();
         removed.extend(
-            leases
-                .filter(|(id, lease)| removal.ends(*id, lease.seconds))
-                .map(|(id, _)| id),
+            leases.filter(|(id, lease)| removal.ends(*id, lease.seconds)).map(|(id, _)| id),
         );
     }
     let is_of_client = |key: &[u8]| !key.starts_with(PROBE_PREFIX.as_bytes());

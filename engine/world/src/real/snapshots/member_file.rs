@@ -54,9 +54,7 @@ impl DatabaseFile for MemberFile {
         let sent = self.world.receive_briefly(&self.host, |context| {
             runbook_host::send_block(context, &self.path, size, number)
         });
-        let block = sent
-            .await
-            .and_then(|sent| sent.block.ok_or(DiskError::NotSent("block")));
+        let block = sent.await.and_then(|sent| sent.block.ok_or(DiskError::NotSent("block")));
         block.map_err(|error| error.to_string())
     }
 
@@ -76,8 +74,6 @@ impl DatabaseFile for MemberFile {
     fn report_unused(&self, why: &str) {
         let why = escape_line(why.as_bytes());
         tracing::debug!(host = %self.host, why, "uncompressed snapshot");
-        tell_order(Progress::Line(format!(
-            "the snapshot travels uncompressed: {why}"
-        )));
+        tell_order(Progress::Line(format!("the snapshot travels uncompressed: {why}")));
     }
 }

@@ -147,9 +147,7 @@ impl OrderExecutor<'_> {
         };
         let mut report = self.world.stream_meter(&spec.host);
         let members = &self.world.members;
-        members
-            .save_with(spec, destination, shortcuts, &mut report)
-            .await
+        members.save_with(spec, destination, shortcuts, &mut report).await
     }
 
     fn note_saved(&self, destination: Destination<'_>, saved: &SavedSnapshot) -> Outcome {
@@ -162,9 +160,7 @@ impl OrderExecutor<'_> {
             None => snapshots.note_saved(destination.path, saved),
         }
         // A held backup still has to be stored, also if the run is rolled back.
-        Outcome::Done {
-            changed: saved.changed || destination.held.is_some(),
-        }
+        Outcome::Done { changed: saved.changed || destination.held.is_some() }
     }
 
     /// Never fails: the cluster is more important than this backup.
@@ -172,10 +168,7 @@ impl OrderExecutor<'_> {
         let state = Arc::clone(&self.world.state);
         let path = Path::new(dest).to_owned();
         let held = HeldBackup::at(&path, &state.settings.backup_keys);
-        let Some((manifest, held)) = held
-            .as_ref()
-            .and_then(HeldBackup::manifest)
-            .zip(held.clone())
+        let Some((manifest, held)) = held.as_ref().and_then(HeldBackup::manifest).zip(held.clone())
         else {
             return self.without_held_file(dest, held.as_ref()).await;
         };
@@ -235,10 +228,7 @@ impl OrderExecutor<'_> {
             Some(pending) => pending.find(&keys).is_ok(),
             None => Manifest::of(&path, &keys).is_some_and(|found| found.stored.is_some()),
         });
-        if !matches!(
-            timeout_at(self.deadline.at(), is_stored).await,
-            Ok(Ok(true))
-        ) {
+        if !matches!(timeout_at(self.deadline.at(), is_stored).await, Ok(Ok(true))) {
             self.warn(format!(
                 "this control node doesn't have the run's snapshot, so it stores no backup: {TAKE_ANOTHER}. The control node that saved the snapshot may still have it in `held` in its state directory"
             ));
@@ -289,12 +279,8 @@ async fn report_faults(
         let unknown = |_| vec!["it couldn't be compared with the earlier backups".to_owned()];
         faults.extend(reading.await.unwrap_or_else(unknown));
     }
-    (!faults.is_empty()).then(|| {
-        format!(
-            "the backup {name} was saved, but {}",
-            faults.join("; also, ")
-        )
-    })
+    (!faults.is_empty())
+        .then(|| format!("the backup {name} was saved, but {}", faults.join("; also, ")))
 }
 
 /// `path` is the backup's name in the plan. A process that has saved it needn't verify it again.

@@ -33,10 +33,7 @@ impl RealWorld {
         if let Some(Ok(text)) = self.read_first(&planned.unsaved_configs).await {
             coverage.add_config(text.expose_secret());
         }
-        let mut found = CollectedKeys {
-            coverage,
-            ..CollectedKeys::default()
-        };
+        let mut found = CollectedKeys { coverage, ..CollectedKeys::default() };
         let Some(sources) = sources else {
             return (SecretFiles::new(), found);
         };
@@ -166,34 +163,23 @@ impl RealWorld {
 
     async fn read_secret(&self, host: &HostName, path: &str) -> Result<SecretString, String> {
         let request = ProbeRequest {
-            files: vec![FileQuery {
-                path: path.to_owned(),
-                content_limit: KEY_FILE_LIMIT,
-            }],
+            files: vec![FileQuery { path: path.to_owned(), content_limit: KEY_FILE_LIMIT }],
             ..ProbeRequest::default()
         };
-        let mut facts = self
-            .probe(host, &request)
-            .await
-            .map_err(|error| error.to_string())?;
+        let mut facts = self.probe(host, &request).await.map_err(|error| error.to_string())?;
         let file = facts.files.remove(path).unwrap_or_default();
-        file.content
-            .map(Into::into)
-            .ok_or_else(|| match file.secret {
-                true => {
-                    format!("a run wrote {path} on `{host}` from secrets, so it isn't read back")
-                }
-                false => format!("`{host}` has no readable file {path}"),
-            })
+        file.content.map(Into::into).ok_or_else(|| match file.secret {
+            true => {
+                format!("a run wrote {path} on `{host}` from secrets, so it isn't read back")
+            }
+            false => format!("`{host}` has no readable file {path}"),
+        })
     }
 }
 
 /// None if the backup has no secrets.
 fn open(manifest: &Manifest, keys: &BackupKeys) -> Option<Result<SecretFiles, String>> {
-    let opened = manifest
-        .secrets
-        .as_ref()?
-        .open(manifest.id().as_ref(), keys);
+    let opened = manifest.secrets.as_ref()?.open(manifest.id().as_ref(), keys);
     Some(opened.map_err(|error| error.to_string()))
 }
 
@@ -203,15 +189,10 @@ pub(crate) fn describe(
 ) -> Option<Result<SavedSecrets, String>> {
     let digest = |text: &SecretString| sha256(text.expose_secret().as_bytes());
     let client = |files: &SecretFiles| inspect(files.get("client.crt")?.expose_secret()).ok();
-    Some(open(manifest, keys)?.map(|files| {
-        SavedSecrets {
-            client_name: client(&files).and_then(|found| found.common_name),
-            client_not_after: client(&files).map(|found| found.not_after),
-            files: files
-                .iter()
-                .map(|(name, text)| (name.clone(), digest(text)))
-                .collect(),
-        }
+    Some(open(manifest, keys)?.map(|files| SavedSecrets {
+        client_name: client(&files).and_then(|found| found.common_name),
+        client_not_after: client(&files).map(|found| found.not_after),
+        files: files.iter().map(|(name, text)| (name.clone(), digest(text))).collect(),
     }))
 }
 

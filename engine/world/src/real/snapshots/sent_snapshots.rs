@@ -51,9 +51,7 @@ impl UnpackedSnapshots {
             }
             sent.insert(key.clone(), copy.ok());
         }
-        Ok(sent[&key]
-            .as_ref()
-            .map_or(original, |(_, copy)| copy.clone()))
+        Ok(sent[&key].as_ref().map_or(original, |(_, copy)| copy.clone()))
     }
 
     /// Like [`Self::to_restore`], but `amount` revisions further.
@@ -90,9 +88,7 @@ impl UnpackedSnapshots {
         let verified = match source.earlier() {
             Some(earlier) => self.cut(earlier, keys)?.verified.clone(),
             None => {
-                let plain = self
-                    .open(source.as_ref(), keys)
-                    .map_err(|error| with_help(&error))?;
+                let plain = self.open(source.as_ref(), keys).map_err(|error| with_help(&error))?;
                 let verified = self.verified.verify(&plain, None);
                 verified.map_err(|error| format!("`{source}`: {error}; {}", error.help()))?
             }
@@ -125,11 +121,8 @@ fn write_bumped(
     removal: &LeaseRemoval,
     amount: i64,
 ) -> Result<(TemporaryFile, VerifiedSnapshot), String> {
-    let without_leases = if removal.is_empty() {
-        None
-    } else {
-        Some(write_copy(original, removal)?)
-    };
+    let without_leases =
+        if removal.is_empty() { None } else { Some(write_copy(original, removal)?) };
     let base = without_leases.as_ref().map_or(original, |(_, copy)| copy);
     let file = file_for_copy(base)?;
     match base.bump(amount, &file.path()) {
@@ -149,18 +142,12 @@ fn file_for_copy(original: &VerifiedSnapshot) -> Result<TemporaryFile, String> {
 fn revocation(original: &VerifiedSnapshot, removal: &LeaseRemoval) -> Result<Revocation, CutError> {
     let mut revoked = Revocation::default();
     if !removal.is_empty() {
-        for (id, lease) in KeyHistory::open(original.path())?
-            .leases()
-            .map_err(HistoryError::Read)?
+        for (id, lease) in
+            KeyHistory::open(original.path())?.leases().map_err(HistoryError::Read)?
         {
             let ends = removal.ends(id, lease.seconds);
             revoked.leases.extend(ends.then_some(id));
-            revoked.keys.extend(
-                lease
-                    .keys
-                    .into_iter()
-                    .filter(|key| ends || removal.releases(key)),
-            );
+            revoked.keys.extend(lease.keys.into_iter().filter(|key| ends || removal.releases(key)));
         }
     }
     Ok(revoked)

@@ -33,10 +33,7 @@ impl RealWorld {
     ) -> Option<T> {
         let (state, path) = (Arc::clone(&self.state), SnapshotName::from(path));
         let open = move || {
-            let (unpacked, keys) = (
-                &state.snapshots,
-                &state.settings.backup_keys.without_asking(),
-            );
+            let (unpacked, keys) = (&state.snapshots, &state.settings.backup_keys.without_asking());
             match path.earlier() {
                 Some(earlier) => read(&unpacked.cut(earlier, keys).ok()?.file.path()),
                 None => read(unpacked.open(path.as_ref(), keys).ok()?.path()),
@@ -47,14 +44,9 @@ impl RealWorld {
 
     /// A new snapshot of a member, in a file without a name. It may not be verified.
     pub async fn temporary_snapshot(&self, spec: &MemberSpec) -> Result<TemporaryFile, SaveError> {
-        let shortcuts = Shortcuts {
-            file: self.member_file(spec),
-            ..Shortcuts::default()
-        };
+        let shortcuts = Shortcuts { file: self.member_file(spec), ..Shortcuts::default() };
         let mut report = self.stream_meter(&spec.host);
-        self.members
-            .temporary_snapshot(spec, SNAPSHOT_IDLE_LIMIT, shortcuts, &mut report)
-            .await
+        self.members.temporary_snapshot(spec, SNAPSHOT_IDLE_LIMIT, shortcuts, &mut report).await
     }
 }
 
@@ -99,11 +91,7 @@ impl UnpackedSnapshots {
         sha256: Option<&str>,
         keys: &BackupKeys,
     ) -> Option<SnapshotReport> {
-        let saved = self
-            .saved
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(path)?;
+        let saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner).remove(path)?;
         let snapshot = &saved.snapshot;
         let backup = RunBackup::parse(path)?.find_readable(keys).ok()?;
         if backup.manifest.stored != saved.manifest.stored
@@ -156,21 +144,15 @@ impl UnpackedSnapshots {
         if let Some(earlier) = name.earlier() {
             return Ok(self.cut(earlier, keys)?.file.path());
         }
-        let is_planned = |size| {
-            path.metadata()
-                .is_ok_and(|found| found.is_file() && found.len() == size)
-        };
+        let is_planned =
+            |size| path.metadata().is_ok_and(|found| found.is_file() && found.len() == size);
         if let Some(Ok(found)) = keys.memory.searched(path) {
             return Ok(found.path().to_owned());
         }
         if *name.location() != Location::Pending && size.is_none_or(is_planned) {
             return Ok(path.to_owned());
         }
-        Ok(self
-            .open(path, keys)
-            .map_err(|error| with_help(&error))?
-            .path()
-            .to_owned())
+        Ok(self.open(path, keys).map_err(|error| with_help(&error))?.path().to_owned())
     }
 }
 
@@ -195,13 +177,7 @@ pub(crate) fn snapshot_facts(
             // A recovery brings back no secrets, so it mustn't ask for the key that opens them.
             let is_held = HeldBackup::find(path, keys).is_some();
             let secrets = if is_held { None } else { manifest.secrets };
-            facts.source = Some(source(
-                Manifest {
-                    secrets,
-                    ..manifest
-                },
-                settings,
-            ));
+            facts.source = Some(source(Manifest { secrets, ..manifest }, settings));
         }
         facts
     };
@@ -220,19 +196,13 @@ pub(crate) fn snapshot_facts(
         && let facts = verified_facts(unpacked, &plain, None, user)
         && facts.has_hash
     {
-        return SnapshotFacts {
-            sha256: original,
-            ..facts
-        };
+        return SnapshotFacts { sha256: original, ..facts };
     }
     let verify = || with_manifest(verified_facts(unpacked, &plain, sha256, user));
     if !plain.is_copy() {
         return verify();
     }
-    let mut known = unpacked
-        .facts
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let mut known = unpacked.facts.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(facts) = known.get(path)
         && sha256.is_none_or(|expected| expected == facts.sha256)
     {
@@ -265,10 +235,7 @@ pub(crate) fn with_help(error: &BackupError) -> String {
 }
 
 fn unreadable(error: &BackupError) -> SnapshotFacts {
-    SnapshotFacts {
-        refused: vec![with_help(error)],
-        ..SnapshotFacts::default()
-    }
+    SnapshotFacts { refused: vec![with_help(error)], ..SnapshotFacts::default() }
 }
 
 /// The run verified the snapshot before it was encrypted. If no one here can decrypt it, only the
@@ -307,10 +274,7 @@ fn verified_facts(
     let expected = match sha256.map(parse_sha256).transpose() {
         Ok(expected) => expected,
         Err(error) => {
-            return SnapshotFacts {
-                refused: vec![error.to_string()],
-                ..SnapshotFacts::default()
-            };
+            return SnapshotFacts { refused: vec![error.to_string()], ..SnapshotFacts::default() };
         }
     };
     match unpacked.verified.verify(plain, expected.as_ref()) {
@@ -324,10 +288,7 @@ fn verified_facts(
             }
             match refused.report() {
                 Some(report) => facts(report, why, None),
-                None => SnapshotFacts {
-                    refused: why,
-                    ..SnapshotFacts::default()
-                },
+                None => SnapshotFacts { refused: why, ..SnapshotFacts::default() },
             }
         }
     }
@@ -376,10 +337,10 @@ pub(crate) fn facts(
 }
 
 pub(crate) fn alarms(database: &Database) -> Vec<Alarm> {
-    let alarms = database.alarms.iter().map(|alarm| Alarm {
-        member_id: alarm.member_id,
-        kind: alarm.kind.to_owned(),
-    });
+    let alarms = database
+        .alarms
+        .iter()
+        .map(|alarm| Alarm { member_id: alarm.member_id, kind: alarm.kind.to_owned() });
     alarms.collect()
 }
 

@@ -51,10 +51,8 @@ fn running_since(spec: &MemberSpec, facts: &HostFacts) -> Option<i64> {
     if let Some(pod) = &facts.pod {
         return Some(pod.started_s? + 60);
     }
-    let own = facts
-        .etcd_processes
-        .iter()
-        .find(|etcd| etcd.data_dir.as_ref() == Some(&spec.data_dir))?;
+    let own =
+        facts.etcd_processes.iter().find(|etcd| etcd.data_dir.as_ref() == Some(&spec.data_dir))?;
     Some(
         (jiff::Timestamp::now().as_millisecond() - facts.process_ages_ms.get(&own.pid)?) / 1000 + 1,
     )
@@ -66,11 +64,7 @@ impl RealWorld {
         let settings = &self.state.settings;
         let seen = self.state.seen_members.0.lock();
         let seen = seen.unwrap_or_else(PoisonError::into_inner);
-        let tls = self
-            .members
-            .credentials(spec)
-            .ok()
-            .and_then(|found| found.tls.clone());
+        let tls = self.members.credentials(spec).ok().and_then(|found| found.tls.clone());
         let cas = tls.iter().flat_map(|tls| tls.trust.ca_certificates());
         let mut source = SourceCluster {
             cas: cas.map(|ca| ca.fingerprint.clone()).collect(),
@@ -84,9 +78,7 @@ impl RealWorld {
             if let Some(seen) = seen.get(&member.host) {
                 source.machines.push(seen.machine.clone());
                 source.has_v2_keys |= seen.has_v2_keys;
-                source
-                    .starts
-                    .extend(seen.running_since.map(|start| (member.name.clone(), start)));
+                source.starts.extend(seen.running_since.map(|start| (member.name.clone(), start)));
                 source.receipts.extend(seen.receipt.clone());
             }
         }

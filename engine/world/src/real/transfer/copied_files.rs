@@ -37,16 +37,13 @@ impl RealWorld {
         for host in hosts {
             match self.fetch_with_digest(host, path).await {
                 Ok((file, found)) if found == sha256 => return Ok(file),
-                Ok(_) => failures.push(format!(
-                    "on `{host}`, it has changed since the plan was made"
-                )),
+                Ok(_) => {
+                    failures.push(format!("on `{host}`, it has changed since the plan was made"))
+                }
                 Err(why) => failures.push(format!("on `{host}`: {why}")),
             }
         }
-        Err(format!(
-            "`{path}` cannot be copied: {}",
-            failures.join("; ")
-        ))
+        Err(format!("`{path}` cannot be copied: {}", failures.join("; ")))
     }
 
     async fn fetch_with_digest(
@@ -69,10 +66,7 @@ impl RealWorld {
         }
         for from in patch.bases.iter().flat_map(|base| &base.from) {
             let request = ProbeRequest {
-                files: vec![FileQuery {
-                    path: from.path.clone(),
-                    content_limit: SIZE_LIMIT,
-                }],
+                files: vec![FileQuery { path: from.path.clone(), content_limit: SIZE_LIMIT }],
                 ..ProbeRequest::default()
             };
             if let Ok(facts) = self.probe(&from.host, &request).await

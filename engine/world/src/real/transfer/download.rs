@@ -37,17 +37,11 @@ impl OrderExecutor<'_> {
 
     async fn fetch(&self, source: &DownloadSource) -> Result<TemporaryFile, String> {
         match source {
-            DownloadSource::File(path) => self
-                .world
-                .fetch_file(self.host, path)
-                .await
-                .map_err(|error| error.to_string()),
+            DownloadSource::File(path) => {
+                self.world.fetch_file(self.host, path).await.map_err(|error| error.to_string())
+            }
             DownloadSource::SnapshotWithout(_) => {
-                let spec = self
-                    .world
-                    .specs
-                    .get(self.host)
-                    .ok_or("the host has no etcd member")?;
+                let spec = self.world.specs.get(self.host).ok_or("the host has no etcd member")?;
                 let snapshot = self.world.temporary_snapshot(spec).await;
                 snapshot.map_err(|error| format!("{error}: {}", error.help()))
             }
@@ -71,20 +65,17 @@ fn store(fetched: &Path, source: &DownloadSource, dest: &Path) -> Result<Option<
         }
         DownloadSource::SnapshotWithout(prefix) => {
             let count = without_prefix(fetched, &prefix.0, part.as_file());
-            Some(
-                match count.map_err(|error| format!("{error}: {}", error.help()))? {
-                    0 => format!("no key starts with `{prefix}`, so the copy has every key"),
-                    1 => format!("the copy leaves out 1 key under `{prefix}`, in all revisions"),
-                    count => format!(
-                        "the copy leaves out {count} keys under `{prefix}`, in all revisions"
-                    ),
-                },
-            )
+            Some(match count.map_err(|error| format!("{error}: {}", error.help()))? {
+                0 => format!("no key starts with `{prefix}`, so the copy has every key"),
+                1 => format!("the copy leaves out 1 key under `{prefix}`, in all revisions"),
+                count => {
+                    format!("the copy leaves out {count} keys under `{prefix}`, in all revisions")
+                }
+            })
         }
     };
     part.as_file().sync_all().map_err(unwritable)?;
-    part.persist(dest)
-        .map_err(|failure| unwritable(failure.error))?;
+    part.persist(dest).map_err(|failure| unwritable(failure.error))?;
     sync_dir_of(dest).map_err(unwritable)?;
     Ok(note)
 }

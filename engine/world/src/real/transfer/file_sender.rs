@@ -16,10 +16,7 @@ use crate::transport::enlarge_pipe;
 
 const CHUNK_SIZE: usize = 256 * 1024;
 /// How often a blocked sender checks whether it was cancelled.
-const POLL_INTERVAL: Timespec = Timespec {
-    tv_sec: 0,
-    tv_nsec: 200_000_000,
-};
+const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 200_000_000 };
 
 /// Sends a part of a file into a non-blocking pipe, and reports the position after each chunk. The
 /// kernel moves the data; copying it through this process would make sending about 10% slower.
@@ -35,11 +32,7 @@ pub(crate) async fn send_file(
     enlarge_pipe(&pipe);
     let cancel = CancelOnDrop::default();
     let cancelled = Arc::clone(&cancel.0);
-    let sender = FileSender {
-        file,
-        pipe,
-        cancelled,
-    };
+    let sender = FileSender { file, pipe, cancelled };
     tokio::task::spawn_blocking(move || sender.run(range, true, report)).await?
 }
 
@@ -68,14 +61,8 @@ impl FileSender {
     ) -> io::Result<()> {
         let mut at = range.start;
         while at < range.end && !self.cancelled.load(Ordering::Relaxed) {
-            let len = usize::try_from(range.end - at)
-                .unwrap_or(CHUNK_SIZE)
-                .min(CHUNK_SIZE);
-            let moved = if in_kernel {
-                self.splice(at, len)
-            } else {
-                self.copy(at, len)
-            };
+            let len = usize::try_from(range.end - at).unwrap_or(CHUNK_SIZE).min(CHUNK_SIZE);
+            let moved = if in_kernel { self.splice(at, len) } else { self.copy(at, len) };
             match moved {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(moved) => {
@@ -83,10 +70,7 @@ impl FileSender {
                     report(at);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    poll(
-                        &mut [PollFd::new(&self.pipe, PollFlags::OUT)],
-                        Some(&POLL_INTERVAL),
-                    )?;
+                    poll(&mut [PollFd::new(&self.pipe, PollFlags::OUT)], Some(&POLL_INTERVAL))?;
                 }
                 // Some file systems don't support splicing.
                 Err(error) if in_kernel && error.kind() == io::ErrorKind::InvalidInput => {
@@ -107,14 +91,7 @@ impl FileSender {
     #[cfg(target_os = "linux")]
     fn splice(&self, mut at: u64, len: usize) -> io::Result<usize> {
         let flags = SpliceFlags::NONBLOCK;
-        Ok(splice(
-            &self.file,
-            Some(&mut at),
-            &self.pipe,
-            None,
-            len,
-            flags,
-        )?)
+        Ok(splice(&self.file, Some(&mut at), &self.pipe, None, len, flags)?)
     }
 
     fn copy(&self, at: u64, len: usize) -> io::Result<usize> {
@@ -144,10 +121,7 @@ mod tests {
 
     fn random_file() -> (tempfile::NamedTempFile, Vec<u8>) {
         let mut bytes = vec![0; 3_000_001];
-        File::open("/dev/urandom")
-            .unwrap()
-            .read_exact(&mut bytes)
-            .unwrap();
+        File::open("/dev/urandom").unwrap().read_exact(&mut bytes).unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), &bytes).unwrap();
         (file, bytes)
@@ -157,12 +131,7 @@ mod tests {
     async fn sends_the_same_bytes_with_and_without_splice() {
         use sha2::Digest as _;
         let (file, bytes) = random_file();
-        for (start, end) in [
-            (0, bytes.len()),
-            (1_234_567, bytes.len()),
-            (7, 7),
-            (5, 70_000),
-        ] {
+        for (start, end) in [(0, bytes.len()), (1_234_567, bytes.len()), (7, 7), (5, 70_000)] {
             let expected = hex::encode(sha2::Sha256::digest(&bytes[start..end]));
             let range = start as u64..end as u64;
             for kernel in [true, false] {

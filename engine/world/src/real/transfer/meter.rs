@@ -153,11 +153,7 @@ impl Meter {
         }
 
         let now = Instant::now();
-        let count = slot.get_or_insert(Count {
-            first: (now, done),
-            done,
-            next_report: 0,
-        });
+        let count = slot.get_or_insert(Count { first: (now, done), done, next_report: 0 });
         count.done = done;
         match &state.display {
             Display::Order(order) if done >= count.next_report || done == state.total => {
@@ -205,11 +201,7 @@ mod tests {
             (800, 810, 5, Some(100)),
             (800, 850, 5, None),
         ] {
-            let count = Count {
-                first: (began, start),
-                done,
-                next_report: 0,
-            };
+            let count = Count { first: (began, start), done, next_report: 0 };
             let estimate = count.long_estimate(1000, began + Duration::from_secs(seconds));
             assert_eq!(estimate.map(|time| time.as_secs()), expected, "{done}");
         }

@@ -37,13 +37,7 @@ impl RealWorld {
         let (mut paths, mut database) = (Vec::new(), None);
         for spec in member.into_iter().chain(&copy) {
             paths.push(format!("{}/db", V2Query::of(spec).snap_dir));
-            database = self
-                .state
-                .settings
-                .fetched_databases
-                .last(spec)
-                .await
-                .or(database);
+            database = self.state.settings.fetched_databases.last(spec).await.or(database);
         }
         // The snapshot was found on a host, so that host needs no changes to its database.
         if let Some(named) = source.on_host() {

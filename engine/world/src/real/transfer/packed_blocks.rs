@@ -41,9 +41,7 @@ impl PackedFiles {
         plain.read_exact_at(&mut start, 0).ok()?;
         runbook_snapshot::declared_size(&start).filter(|size| *size >= MIN_SIZE)?;
         let mut files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = files
-            .entry((sha256.to_owned(), codec, bottleneck))
-            .or_default();
+        let known = files.entry((sha256.to_owned(), codec, bottleneck)).or_default();
         known.upgrade().or_else(|| {
             let file = Arc::new(PackedFile {
                 plain: plain.try_clone().ok()?,
@@ -93,9 +91,7 @@ impl PackedFile {
             tokio::task::spawn_blocking(move || (part.end, file.block(part)))
         };
         let indexes = range.start / BLOCK_SIZE..range.end.div_ceil(BLOCK_SIZE);
-        let mut blocks = stream::iter(indexes)
-            .map(pack)
-            .buffered(packing_threads() + 1);
+        let mut blocks = stream::iter(indexes).map(pack).buffered(packing_threads() + 1);
         while let Some(packed) = blocks.next().await {
             let (end, block) = packed?;
             block?.send(input).await?;
@@ -124,10 +120,7 @@ impl PackedFile {
         {
             return Ok(Block::InMemory(packed));
         }
-        Ok(Block::Cached(
-            file,
-            slot.insert(start..start + length).clone(),
-        ))
+        Ok(Block::Cached(file, slot.insert(start..start + length).clone()))
     }
 
     fn pack(&self, part: Range<u64>) -> io::Result<Vec<u8>> {
@@ -141,16 +134,12 @@ impl Block {
     async fn send(self, input: &mut ChannelInput) -> io::Result<()> {
         match self {
             Self::Cached(file, range) => {
-                input
-                    .write_all(format!("{}\n", range.end - range.start).as_bytes())
-                    .await?;
+                input.write_all(format!("{}\n", range.end - range.start).as_bytes()).await?;
                 let pipe = input.as_fd().try_clone_to_owned()?;
                 send_file(file, range, pipe, |_| {}).await
             }
             Self::InMemory(bytes) => {
-                input
-                    .write_all(format!("{}\n", bytes.len()).as_bytes())
-                    .await?;
+                input.write_all(format!("{}\n", bytes.len()).as_bytes()).await?;
                 input.write_all(&bytes).await
             }
         }

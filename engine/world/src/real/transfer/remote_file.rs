@@ -47,9 +47,9 @@ impl RemoteFile<'_> {
             let reached = match timeout(limit, fetching).await {
                 Ok(fetched) => fetched.map(|()| segment.range.end)?,
                 // This waits for a write that has begun, which must not follow the hash.
-                Err(_) => spawn_blocking(move || ends.iter().last())
-                    .await?
-                    .unwrap_or(segment.range.start),
+                Err(_) => {
+                    spawn_blocking(move || ends.iter().last()).await?.unwrap_or(segment.range.start)
+                }
             };
             segment = segment.next(reached, started.elapsed());
         }
@@ -67,9 +67,7 @@ impl RemoteFile<'_> {
     }
 
     fn meter_from(&self, start: u64) -> Meter {
-        let meter = self
-            .world
-            .meter(self.host, "fetching the database", self.size);
+        let meter = self.world.meter(self.host, "fetching the database", self.size);
         meter.reach(start);
         meter
     }
@@ -85,8 +83,7 @@ impl RemoteFile<'_> {
         let (written, ends) = channel();
         let hashing = spawn_blocking(move || {
             let mut digest = StreamDigest::default();
-            ends.iter()
-                .try_for_each(|end| digest.read_up_to(&file, end))?;
+            ends.iter().try_for_each(|end| digest.read_up_to(&file, end))?;
             Ok(digest)
         });
         self.fetch_segment(segment, copy, written, meter).await?;
@@ -96,9 +93,9 @@ impl RemoteFile<'_> {
     fn streams(&self, encoding: Encoding) -> u64 {
         match encoding {
             Encoding::Plain => 1,
-            Encoding::Compressed => (self.size / MIN_STREAM_BYTES)
-                .min(self.cores)
-                .clamp(1, MAX_STREAMS),
+            Encoding::Compressed => {
+                (self.size / MIN_STREAM_BYTES).min(self.cores).clamp(1, MAX_STREAMS)
+            }
         }
     }
 
@@ -140,10 +137,7 @@ impl RealWorld {
         path: &str,
     ) -> Result<TemporaryFile, DiskError> {
         let meter = self.meter(host, "fetching the file", 0);
-        let transfer = Transfer {
-            written: Some(meter.count_writes(0, None)),
-            ..self.transfer()
-        };
+        let transfer = Transfer { written: Some(meter.count_writes(0, None)), ..self.transfer() };
         let compile = |context: &ProgramContext<'_>| runbook_host::send_upload(context, path);
         let sent = self.receive(host, transfer, compile).await?;
         sent.database.ok_or(DiskError::NotSent("file"))

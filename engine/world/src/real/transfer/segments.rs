@@ -38,12 +38,7 @@ impl Segment {
     }
 
     pub const fn whole(range: Range<u64>, encoding: Encoding) -> Self {
-        Self {
-            end: range.end,
-            range,
-            encoding,
-            limit: None,
-        }
+        Self { end: range.end, range, encoding, limit: None }
     }
 
     pub const fn is_sample(&self) -> bool {

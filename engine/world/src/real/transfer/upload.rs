@@ -48,19 +48,13 @@ pub(crate) struct UploadSource {
 impl UploadSource {
     fn with_trailing_hash(self, verified: Option<&VerifiedSnapshot>) -> Self {
         let same = verified.filter(|file| file.has_trailing_hash() && file.sha256() == self.sha256);
-        Self {
-            trailing_hash: same.map(|file| file.report().image_sha256.clone()),
-            ..self
-        }
+        Self { trailing_hash: same.map(|file| file.report().image_sha256.clone()), ..self }
     }
 
     fn with_own(self, candidates: Candidates) -> Self {
         let is_large = self.content.is_none();
         let own = is_large.then(|| candidates.compare(&self.path, self.size));
-        Self {
-            own: own.flatten(),
-            ..self
-        }
+        Self { own: own.flatten(), ..self }
     }
 }
 
@@ -86,11 +80,7 @@ impl OrderExecutor<'_> {
         if let Some(FailedSource { reason, .. }) = failed
             && outcomes.iter().all(|o| matches!(o, Outcome::Done { .. }))
         {
-            outcomes.push(Outcome::Failed {
-                status: None,
-                reason,
-                output: String::new(),
-            });
+            outcomes.push(Outcome::Failed { status: None, reason, output: String::new() });
         }
         outcomes.resize(range.len(), Outcome::NotStarted);
         Ok(outcomes)
@@ -100,12 +90,7 @@ impl OrderExecutor<'_> {
     async fn open_sources(&self, range: Range<usize>) -> (Vec<UploadSource>, Option<FailedSource>) {
         let mut sources = Vec::new();
         for (index, action) in range.clone().zip(&self.order.actions[range]) {
-            if let Action::WriteFile {
-                path,
-                content: FileContent::Secret(file),
-                ..
-            } = action
-            {
+            if let Action::WriteFile { path, content: FileContent::Secret(file), .. } = action {
                 let Some(text) = &file.text else {
                     let reason = format!("the secrets for `{path}` are missing");
                     return (sources, Some(FailedSource { index, reason }));
@@ -116,24 +101,13 @@ impl OrderExecutor<'_> {
                 Ok(copied) => sources.extend(copied),
                 Err(reason) => return (sources, Some(FailedSource { index, reason })),
             }
-            let Action::Upload {
-                source,
-                sha256,
-                size,
-                defragment,
-                bump,
-                ..
-            } = action
-            else {
+            let Action::Upload { source, sha256, size, defragment, bump, .. } = action else {
                 continue;
             };
             let candidates = self.world.own_files(self.host, source).await;
             let (source, sha256, size) = (source.clone(), sha256.clone(), *size);
             let state = Arc::clone(&self.world.state);
-            let removal = action
-                .lease_removal()
-                .map(|(_, removal)| removal)
-                .unwrap_or_default();
+            let removal = action.lease_removal().map(|(_, removal)| removal).unwrap_or_default();
             let bump = *bump;
             let is_restored = *defragment || bump.is_some() || !removal.is_empty();
             let progress = self.progress.clone();
@@ -183,14 +157,7 @@ impl OrderExecutor<'_> {
         index: usize,
         action: &Action,
     ) -> Result<Option<UploadSource>, String> {
-        let Action::CopyBinary {
-            from,
-            source,
-            sha256,
-            size,
-            ..
-        } = action
-        else {
+        let Action::CopyBinary { from, source, sha256, size, .. } = action else {
             return Ok(None);
         };
         let fetching = self.world.fetch_binary(from, source, sha256);
@@ -277,11 +244,7 @@ impl OrderExecutor<'_> {
                     Some(UploadReply::WantChanges) if input_open => {
                         (send_changes(source, input).await, false)
                     }
-                    Some(UploadReply::Want {
-                        offset,
-                        prefix,
-                        codec,
-                    }) if input_open => {
+                    Some(UploadReply::Want { offset, prefix, codec }) if input_open => {
                         let send = async {
                             let (stream, start) =
                                 self.open_stream(source, offset, prefix, codec).await?;
@@ -321,10 +284,8 @@ impl OrderExecutor<'_> {
                     Ok(link) => connection_error(&link, &mut channel, "").await,
                     Err(error) => error,
                 };
-                let refused = matches!(
-                    error,
-                    HostError::SudoPassword { .. } | HostError::Sudo { .. }
-                );
+                let refused =
+                    matches!(error, HostError::SudoPassword { .. } | HostError::Sudo { .. });
                 if !collector.has_answered && (refused || channel.never_started().await) {
                     return DeliveryResult::NotStarted(error);
                 }
@@ -348,17 +309,10 @@ impl OrderExecutor<'_> {
         let (path, size) = (source.path.clone(), source.size);
         let opened = tokio::task::spawn_blocking(move || open_at(&path, offset, &prefix, size));
         let (file, start) = opened.await??;
-        let (files, codec) = (
-            &self.world.state.packed_files,
-            codec.filter(|_| start < size),
-        );
+        let (files, codec) = (&self.world.state.packed_files, codec.filter(|_| start < size));
         let meter = || self.world.meter(self.host, "sending the file", size);
         let is_far = (self.world.state.link(self.host)).is_ok_and(|link| link.is_far());
-        let bottleneck = if is_far {
-            Bottleneck::Link
-        } else {
-            Bottleneck::Processor
-        };
+        let bottleneck = if is_far { Bottleneck::Link } else { Bottleneck::Processor };
         let stream = UploadStream {
             packed: codec.and_then(|codec| files.open(&file, &source.sha256, codec, bottleneck)),
             file,
@@ -381,10 +335,7 @@ async fn send_segments<R: tokio::io::AsyncRead + Unpin>(
     while segment.is_sample() {
         let started = Instant::now();
         let reached = stream.send(&segment, input).await?;
-        if next_head(pieces, collector)
-            .await
-            .is_none_or(|head| head != ["sampled"])
-        {
+        if next_head(pieces, collector).await.is_none_or(|head| head != ["sampled"]) {
             // The host has stopped reading, and its receipt says why.
             return Err(std::io::ErrorKind::BrokenPipe.into());
         }
@@ -469,10 +420,7 @@ async fn next_head<R: tokio::io::AsyncRead + Unpin>(
 #[derive(Debug, thiserror::Error)]
 enum UploadSourceError {
     #[error("`{path}` cannot be read: {detail}")]
-    Unreadable {
-        path: String,
-        detail: std::io::Error,
-    },
+    Unreadable { path: String, detail: std::io::Error },
     #[error("`{0}` has changed since the plan was made")]
     Changed(String),
     #[error("{0}")]
@@ -485,10 +433,7 @@ fn open_source(
     sha256: Option<String>,
     size: Option<u64>,
 ) -> Result<UploadSource, UploadSourceError> {
-    let unreadable = |detail| UploadSourceError::Unreadable {
-        path: path.clone(),
-        detail,
-    };
+    let unreadable = |detail| UploadSourceError::Unreadable { path: path.clone(), detail };
     let mut file = File::open(&path).map_err(unreadable)?;
     let length = file.metadata().map_err(unreadable)?.len();
     if size.is_some_and(|s| s != length) {

@@ -33,39 +33,27 @@ impl UploadStream {
         input.write_all(format!("{offset}\n").as_bytes()).await?;
         let rest = offset..self.size;
         let packed = self.packed.as_ref();
-        Ok(
-            match packed.map(|packed| (packed.codec, packed.bottleneck)) {
-                None => Segment::whole(rest, Encoding::Plain),
-                // zstd unpacks faster than ssh carries plain data.
-                Some((Codec::Zstd, _) | (_, Bottleneck::Link)) => {
-                    Segment::whole(rest, Encoding::Compressed)
-                }
-                Some((Codec::Gzip, Bottleneck::Processor)) => Segment::first(rest),
-            },
-        )
+        Ok(match packed.map(|packed| (packed.codec, packed.bottleneck)) {
+            None => Segment::whole(rest, Encoding::Plain),
+            // zstd unpacks faster than ssh carries plain data.
+            Some((Codec::Zstd, _) | (_, Bottleneck::Link)) => {
+                Segment::whole(rest, Encoding::Compressed)
+            }
+            Some((Codec::Gzip, Bottleneck::Processor)) => Segment::first(rest),
+        })
     }
 
     /// Returns the offset up to which the segment was sent.
     pub async fn send(&self, segment: &Segment, input: &mut ChannelInput) -> io::Result<u64> {
-        let role = if segment.is_sample() {
-            "sample"
-        } else {
-            "rest"
-        };
+        let role = if segment.is_sample() { "sample" } else { "rest" };
         let reached = match (&self.packed, segment.encoding) {
             (Some(packed), Encoding::Compressed) => {
-                input
-                    .write_all(format!("packed {role}\n").as_bytes())
-                    .await?;
-                Arc::clone(packed)
-                    .send(segment.range.clone(), input, self.reporter())
-                    .await?;
+                input.write_all(format!("packed {role}\n").as_bytes()).await?;
+                Arc::clone(packed).send(segment.range.clone(), input, self.reporter()).await?;
                 segment.range.end
             }
             (None, _) | (_, Encoding::Plain) => {
-                input
-                    .write_all(format!("plain {role}\n").as_bytes())
-                    .await?;
+                input.write_all(format!("plain {role}\n").as_bytes()).await?;
                 self.send_plain(segment, input).await?
             }
         };
@@ -80,13 +68,7 @@ impl UploadStream {
             let length = block.min(end - at);
             input.write_all(format!("{length}\n").as_bytes()).await?;
             let pipe = input.as_fd().try_clone_to_owned()?;
-            send_file(
-                self.file.try_clone()?,
-                at..at + length,
-                pipe,
-                self.reporter(),
-            )
-            .await?;
+            send_file(self.file.try_clone()?, at..at + length, pipe, self.reporter()).await?;
             at += length;
         }
         Ok(at)

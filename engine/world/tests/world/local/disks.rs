@@ -7,10 +7,7 @@ use super::*;
 
 /// Overwrites the member's database in place. It gets several blocks, as a large one has.
 fn write_database(lab: &Lab, fixture: &str) {
-    let fixtures = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../tests/fixtures/snapshots/3.5.16"
-    );
+    let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/snapshots/3.5.16");
     let script = r#"mkdir -p data/member/snap; db=data/member/snap/db
         gzip -dc "$0" >$db; truncate -s -32 $db; truncate -s +2M $db"#;
     let made = std::process::Command::new("sh")
@@ -21,11 +18,8 @@ fn write_database(lab: &Lab, fixture: &str) {
 }
 
 async fn read(lab: &Lab, query: DiskQuery) -> StoredData {
-    let spec = MemberSpec {
-        host: lab.host.clone(),
-        data_dir: lab.path("data"),
-        ..MemberSpec::default()
-    };
+    let spec =
+        MemberSpec { host: lab.host.clone(), data_dir: lab.path("data"), ..MemberSpec::default() };
     let stored = lab.world.stored_data(&spec, query).await.unwrap();
     assert!(stored.sound_database().is_some(), "{stored:?}");
     stored

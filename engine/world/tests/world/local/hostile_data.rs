@@ -20,10 +20,7 @@ async fn f38_limits_huge_output() {
         late: Default::default(),
     };
     // On a busy machine, this much output takes longer than the usual limit of the tests' orders.
-    let patient = Order {
-        timeout_ms: 600_000,
-        ..order("r1", vec![huge])
-    };
+    let patient = Order { timeout_ms: 600_000, ..order("r1", vec![huge]) };
     let before = peak_memory_kib();
     let outcomes = lab.apply(patient).await.unwrap();
     let (status, _, output) = failed(&outcomes[0]);
@@ -34,21 +31,10 @@ async fn f38_limits_huge_output() {
         &output[..20],
         &output[output.len() - 80..]
     );
-    assert!(
-        output.len() < 20_000 && output.contains("more bytes omitted"),
-        "{}",
-        output.len()
-    );
-    assert!(
-        peak_memory_kib() - before < 32 * 1024,
-        "{} KiB",
-        peak_memory_kib() - before
-    );
-    let kept: u64 = walk(&lab.path("state"))
-        .iter()
-        .filter_map(|p| p.metadata().ok())
-        .map(|m| m.len())
-        .sum();
+    assert!(output.len() < 20_000 && output.contains("more bytes omitted"), "{}", output.len());
+    assert!(peak_memory_kib() - before < 32 * 1024, "{} KiB", peak_memory_kib() - before);
+    let kept: u64 =
+        walk(&lab.path("state")).iter().filter_map(|p| p.metadata().ok()).map(|m| m.len()).sum();
     assert!(kept < 1 << 20, "{kept} bytes on the host");
 }
 
@@ -93,23 +79,14 @@ async fn f39_f40_escapes_hostile_output() {
     let outcomes = outcomes.unwrap();
     let (status, _, output) = failed(&outcomes[0]);
     assert_eq!(status, Some(5));
-    assert!(
-        output.starts_with("\\x1b]0;title\\x07\\x1b[2J\\x00\\x01"),
-        "{output}"
-    );
-    assert!(
-        output.contains("0123456789abcdef0123456789abcdef end 0 0\n"),
-        "{output}"
-    );
+    assert!(output.starts_with("\\x1b]0;title\\x07\\x1b[2J\\x00\\x01"), "{output}");
+    assert!(output.contains("0123456789abcdef0123456789abcdef end 0 0\n"), "{output}");
     let lines = progress.iter().filter_map(|p| match p {
         Progress::Line(line) => Some(line.as_str()),
         _ => None,
     });
     assert!(
-        [output]
-            .into_iter()
-            .chain(lines)
-            .all(|l| l.chars().all(|c| c == '\n' || !c.is_control()))
+        [output].into_iter().chain(lines).all(|l| l.chars().all(|c| c == '\n' || !c.is_control()))
     );
 }
 
@@ -130,10 +107,7 @@ async fn f34_quotes_hostile_values() {
     {
         let dir = lab.path(&hostile.replace('/', "_"));
         let actions = vec![
-            Action::Directory {
-                path: dir.clone(),
-                access: Access::default(),
-            },
+            Action::Directory { path: dir.clone(), access: Access::default() },
             Action::WriteFile {
                 path: format!("{dir}/{}", hostile.replace('/', "_")),
                 content: hostile.as_str().into(),
@@ -151,13 +125,7 @@ async fn f34_quotes_hostile_values() {
                 late: Default::default(),
             },
         ];
-        let outcomes = lab
-            .apply(Order {
-                step,
-                ..order("r1", actions)
-            })
-            .await
-            .unwrap();
+        let outcomes = lab.apply(Order { step, ..order("r1", actions) }).await.unwrap();
         assert_eq!(outcomes, [done(true), done(true), done(false)], "{hostile}");
     }
     assert!(!std::path::Path::new(&canary).exists());
@@ -166,20 +134,11 @@ async fn f34_quotes_hostile_values() {
 #[tokio::test]
 async fn rejects_invalid_paths_before_sending() {
     let lab = Lab::local().locked("r1").await;
-    for (step, bad) in ["a\0b", "../etc", "/tmp/../etc/x", "/a\nb"]
-        .into_iter()
-        .enumerate()
-    {
-        let write = Action::WriteFile {
-            path: bad.into(),
-            content: "".into(),
-            access: Access::default(),
-        };
+    for (step, bad) in ["a\0b", "../etc", "/tmp/../etc/x", "/a\nb"].into_iter().enumerate() {
+        let write =
+            Action::WriteFile { path: bad.into(), content: "".into(), access: Access::default() };
         let outcomes = lab
-            .apply(Order {
-                step: 100 + step,
-                ..order("r1", vec![Action::DaemonReload, write])
-            })
+            .apply(Order { step: 100 + step, ..order("r1", vec![Action::DaemonReload, write]) })
             .await
             .unwrap();
         assert!(

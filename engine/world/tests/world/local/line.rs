@@ -20,12 +20,7 @@ const CASES: &[(&str, &str, Option<&str>, &str)] = &[
     ("bob\nann", "", Some("^bob$"), "ann\n"),
     ("bob\n", "", Some("bob"), ""),
     ("ann", "", Some("bob"), "ann"),
-    (
-        "é\r\n-x\n",
-        r"-n $(id) \1 & '%s'",
-        Some("-x"),
-        "é\r\n-n $(id) \\1 & '%s'\n",
-    ),
+    ("é\r\n-x\n", r"-n $(id) \1 & '%s'", Some("-x"), "é\r\n-n $(id) \\1 & '%s'\n"),
 ];
 
 #[tokio::test]

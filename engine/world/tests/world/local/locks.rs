@@ -20,12 +20,7 @@ fn named(lab: &Lab, cluster: &str, data_dir: &str) -> RealWorld {
 }
 
 fn update(turn: u32, offset: usize, text: &str) -> JournalUpdate {
-    JournalUpdate {
-        turn,
-        offset,
-        text: text.to_owned(),
-        summary: String::new(),
-    }
+    JournalUpdate { turn, offset, text: text.to_owned(), summary: String::new() }
 }
 
 #[tokio::test]
@@ -34,9 +29,7 @@ async fn a_lock_counts_under_every_name_of_its_member() {
     std::os::unix::fs::symlink(lab.path("data"), lab.path("link")).unwrap();
     let take = async |cluster: &str, data_dir: &str, run: &str| {
         let (world, none) = (named(&lab, cluster, data_dir), JournalUpdate::default());
-        let taken = world
-            .lock(&lab.host, cluster, &lock_facts(run), &none)
-            .await;
+        let taken = world.lock(&lab.host, cluster, &lock_facts(run), &none).await;
         taken.unwrap()
     };
     assert_eq!(take("etcd", "data", "r1").await, Ok(()));
@@ -45,17 +38,10 @@ async fn a_lock_counts_under_every_name_of_its_member() {
     assert_eq!(take("events", "other", "r3").await, Ok(()));
 
     let prod = named(&lab, "prod", "data");
-    let request = ProbeRequest {
-        cluster: Some("prod".into()),
-        ..ProbeRequest::default()
-    };
+    let request = ProbeRequest { cluster: Some("prod".into()), ..ProbeRequest::default() };
     let facts = prod.probe(&lab.host, &request).await.unwrap();
     assert_eq!(facts.lock, Some(lock_facts("r1")));
-    let target = LockTarget {
-        host: &lab.host,
-        cluster: "prod",
-        run: "r1",
-    };
+    let target = LockTarget { host: &lab.host, cluster: "prod", run: "r1" };
     let (summary, paths) = (RunSummary::default(), [lab.root(), lab.path("gone")]);
     let broken = prod.break_lock(target, &summary, &paths).await.unwrap();
     assert!(broken.was_held && broken.other.is_none(), "{broken:?}");
@@ -67,65 +53,25 @@ async fn a_lock_counts_under_every_name_of_its_member() {
 async fn a_later_turn_shuts_out_the_earlier_one_for_good() {
     let lab = Lab::local();
     let (world, host) = (&lab.world, &lab.host);
-    let (ann, bob) = (
-        lock_facts("r1"),
-        LockFacts {
-            holder: "bob".into(),
-            ..lock_facts("r1")
-        },
-    );
-    let taken = world
-        .lock(host, "c", &ann, &update(0, 0, "it's $(one)\n"))
-        .await;
+    let (ann, bob) = (lock_facts("r1"), LockFacts { holder: "bob".into(), ..lock_facts("r1") });
+    let taken = world.lock(host, "c", &ann, &update(0, 0, "it's $(one)\n")).await;
     assert_eq!(taken.unwrap(), Ok(()));
     let with_records = |journal| Order {
         journal,
-        ..order(
-            "r1",
-            vec![Action::RemoveFile {
-                keeps_nothing: false,
-                path: lab.path("x"),
-            }],
-        )
+        ..order("r1", vec![Action::RemoveFile { keeps_nothing: false, path: lab.path("x") }])
     };
     // The same records may arrive twice, and a shorter update after a longer one.
-    lab.apply(with_records(update(0, 12, "two\nthree\n")))
-        .await
-        .unwrap();
-    world
-        .keep_journal(host, "c", "r1", &update(0, 12, "two\n"))
-        .await
-        .unwrap();
+    lab.apply(with_records(update(0, 12, "two\nthree\n"))).await.unwrap();
+    world.keep_journal(host, "c", "r1", &update(0, 12, "two\n")).await.unwrap();
     let taken = world.lock(host, "c", &bob, &update(0, 0, "")).await;
     assert_eq!(taken.unwrap(), Err(ann.clone()), "the same saved plan");
-    assert_eq!(
-        world
-            .lock(host, "c", &bob, &update(1, 0, ""))
-            .await
-            .unwrap(),
-        Ok(())
-    );
-    assert_eq!(
-        world
-            .lock(host, "c", &ann, &update(1, 0, ""))
-            .await
-            .unwrap(),
-        Err(bob.clone())
-    );
+    assert_eq!(world.lock(host, "c", &bob, &update(1, 0, "")).await.unwrap(), Ok(()));
+    assert_eq!(world.lock(host, "c", &ann, &update(1, 0, "")).await.unwrap(), Err(bob.clone()));
 
-    let fenced = HostError::Fenced {
-        host: host.clone(),
-        lock: Some(bob.clone()),
-    };
+    let fenced = HostError::Fenced { host: host.clone(), lock: Some(bob.clone()) };
     let late = update(0, 22, "late\n");
-    assert_eq!(
-        lab.apply(with_records(late.clone())).await,
-        Err(fenced.clone())
-    );
-    assert_eq!(
-        world.keep_journal(host, "c", "r1", &late).await,
-        Err(fenced.clone())
-    );
+    assert_eq!(lab.apply(with_records(late.clone())).await, Err(fenced.clone()));
+    assert_eq!(world.keep_journal(host, "c", "r1", &late).await, Err(fenced.clone()));
     assert_eq!(world.unlock(host, "c", "r1", 0).await, Err(fenced));
     let kept = world.kept_run(host, "c", "r1").await.unwrap();
     assert_eq!((kept.turn, kept.lock), (Some(1), Some(bob.clone())));
@@ -147,11 +93,7 @@ async fn a_host_keeps_twenty_journals_and_every_summary() {
             summary: format!("{{\"run\":\"{run}\"}}"),
             ..update(0, 0, if number == 22 { &large } else { "small" })
         };
-        world
-            .lock(host, "c", &lock_facts(&run), &journal)
-            .await
-            .unwrap()
-            .unwrap();
+        world.lock(host, "c", &lock_facts(&run), &journal).await.unwrap().unwrap();
         world.unlock(host, "c", &run, 0).await.unwrap();
     }
     let journals = std::fs::read_dir(lab.path("state/c/h1/journals")).unwrap();

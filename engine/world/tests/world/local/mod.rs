@@ -32,8 +32,5 @@ fn walk(dir: &str) -> Vec<std::path::PathBuf> {
 }
 
 fn attempt(attempt: u32, actions: Vec<Action>) -> Order {
-    Order {
-        attempt,
-        ..order("r1", actions)
-    }
+    Order { attempt, ..order("r1", actions) }
 }

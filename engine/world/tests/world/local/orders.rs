@@ -13,29 +13,17 @@ async fn an_order_needs_its_runs_lock() {
         }]
     };
     let refused = lab.apply(order("r1", write())).await;
-    assert!(
-        matches!(refused, Err(HostError::Fenced { lock: None, .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(HostError::Fenced { lock: None, .. })), "{refused:?}");
     assert_eq!(
-        lab.world
-            .lock(&lab.host, "c", &lock_facts("r1"), &Default::default())
-            .await
-            .unwrap(),
+        lab.world.lock(&lab.host, "c", &lock_facts("r1"), &Default::default()).await.unwrap(),
         Ok(())
     );
     assert_eq!(
-        lab.world
-            .lock(&lab.host, "c", &lock_facts("r1"), &Default::default())
-            .await
-            .unwrap(),
+        lab.world.lock(&lab.host, "c", &lock_facts("r1"), &Default::default()).await.unwrap(),
         Ok(())
     );
     assert_eq!(
-        lab.world
-            .lock(&lab.host, "c", &lock_facts("r2"), &Default::default())
-            .await
-            .unwrap(),
+        lab.world.lock(&lab.host, "c", &lock_facts("r2"), &Default::default()).await.unwrap(),
         Err(lock_facts("r1"))
     );
     let refused = lab.apply(order("r2", write())).await;
@@ -47,22 +35,13 @@ async fn an_order_needs_its_runs_lock() {
     lab.world.unlock(&lab.host, "c", "r2", 0).await.unwrap();
     let facts = lab
         .world
-        .probe(
-            &lab.host,
-            &ProbeRequest {
-                cluster: Some("c".into()),
-                ..ProbeRequest::default()
-            },
-        )
+        .probe(&lab.host, &ProbeRequest { cluster: Some("c".into()), ..ProbeRequest::default() })
         .await
         .unwrap();
     assert_eq!(facts.lock, Some(lock_facts("r1")));
     lab.world.unlock(&lab.host, "c", "r1", 0).await.unwrap();
     assert_eq!(
-        lab.world
-            .lock(&lab.host, "c", &lock_facts("r2"), &Default::default())
-            .await
-            .unwrap(),
+        lab.world.lock(&lab.host, "c", &lock_facts("r2"), &Default::default()).await.unwrap(),
         Ok(())
     );
 }
@@ -70,19 +49,10 @@ async fn an_order_needs_its_runs_lock() {
 #[tokio::test]
 async fn encodes_names_in_state_paths() {
     let lab = Lab::local();
-    let named = Order {
-        cluster: "../../c".into(),
-        ..order("../r1", vec![])
-    };
-    let lock = runbook_model::facts::LockFacts {
-        run: "../r1".into(),
-        ..lock_facts("r1")
-    };
+    let named = Order { cluster: "../../c".into(), ..order("../r1", vec![]) };
+    let lock = runbook_model::facts::LockFacts { run: "../r1".into(), ..lock_facts("r1") };
     assert_eq!(
-        lab.world
-            .lock(&lab.host, &named.cluster, &lock, &Default::default())
-            .await
-            .unwrap(),
+        lab.world.lock(&lab.host, &named.cluster, &lock, &Default::default()).await.unwrap(),
         Ok(())
     );
     assert!(std::path::Path::new(&lab.path("state/%2e.%2f..%2fc/h1/lock")).exists());
@@ -106,14 +76,8 @@ async fn the_same_order_runs_once() {
         assert_eq!(lab.apply(order("r1", shell())).await.unwrap(), [done(true)]);
     }
     assert_eq!(std::fs::read_to_string(&count).unwrap(), "x\n");
-    let both = tokio::join!(
-        lab.apply(attempt(2, shell())),
-        lab.apply(attempt(2, shell()))
-    );
-    assert_eq!(
-        (both.0.unwrap(), both.1.unwrap()),
-        (vec![done(true)], vec![done(true)])
-    );
+    let both = tokio::join!(lab.apply(attempt(2, shell())), lab.apply(attempt(2, shell())));
+    assert_eq!((both.0.unwrap(), both.1.unwrap()), (vec![done(true)], vec![done(true)]));
     assert_eq!(std::fs::read_to_string(&count).unwrap(), "x\nx\n");
 }
 
@@ -131,19 +95,12 @@ async fn a_failure_ends_the_order() {
     let (outcomes, progress) = lab
         .apply_with_progress(order(
             "r1",
-            vec![
-                shell("printf '%s' \"$V\""),
-                shell("echo oops >&2; exit 7"),
-                shell("true"),
-            ],
+            vec![shell("printf '%s' \"$V\""), shell("echo oops >&2; exit 7"), shell("true")],
         ))
         .await;
     let outcomes = outcomes.unwrap();
     assert_eq!(outcomes[0], done(false));
-    assert_eq!(
-        failed(&outcomes[1]),
-        (Some(7), "the script exited with status 7", "oops\n")
-    );
+    assert_eq!(failed(&outcomes[1]), (Some(7), "the script exited with status 7", "oops\n"));
     assert_eq!(outcomes[2], Outcome::NotStarted);
     assert!(progress.contains(&Progress::Started(1)), "{progress:?}");
 }
@@ -184,10 +141,7 @@ async fn f12_kills_an_endless_script() {
         late: Default::default(),
     };
     let outcomes = lab
-        .apply(Order {
-            timeout_ms: 500,
-            ..order("r1", vec![endless, Action::DaemonReload])
-        })
+        .apply(Order { timeout_ms: 500, ..order("r1", vec![endless, Action::DaemonReload]) })
         .await
         .unwrap();
     assert!(
@@ -216,10 +170,7 @@ async fn a_command_that_changes_nothing_has_failed_at_its_time_limit() {
         read_only: true,
         late: Default::default(),
     };
-    let order = Order {
-        timeout_ms: 500,
-        ..order("r1", vec![waiting, Action::DaemonReload])
-    };
+    let order = Order { timeout_ms: 500, ..order("r1", vec![waiting, Action::DaemonReload]) };
     let outcomes = lab.apply(order).await.unwrap();
     assert!(
         matches!(&outcomes[..], [Outcome::Failed { reason, .. }, Outcome::NotStarted] if reason.contains("time limit")),
@@ -245,60 +196,39 @@ async fn reuses_a_shell_and_replaces_a_dead_one() {
             read_only: false,
             late: Default::default(),
         };
-        let order = Order {
-            step,
-            ..order("r1", vec![action])
-        };
+        let order = Order { step, ..order("r1", vec![action]) };
         assert_eq!(lab.apply(order).await.unwrap(), [done(true)]);
         std::fs::read_to_string(&file).unwrap().trim().to_owned()
     };
     let first = shell_of(1).await;
-    lab.world
-        .probe(&lab.host, &ProbeRequest::default())
-        .await
-        .unwrap();
+    lab.world.probe(&lab.host, &ProbeRequest::default()).await.unwrap();
     assert_eq!(shell_of(2).await, first);
     let kill = |pid: &str| {
-        let killed = std::process::Command::new("kill")
-            .args(["-9", pid])
-            .status();
+        let killed = std::process::Command::new("kill").args(["-9", pid]).status();
         assert!(killed.unwrap().success());
     };
     kill(&first);
     let second = shell_of(3).await;
     assert_ne!(second, first);
     kill(&second);
-    lab.world
-        .probe(&lab.host, &ProbeRequest::default())
-        .await
-        .unwrap();
+    lab.world.probe(&lab.host, &ProbeRequest::default()).await.unwrap();
 }
 
 #[tokio::test]
 async fn records_of_a_newer_release_stay_as_they_are() {
     let lab = Lab::local();
     let (first, second) = (lock_facts("r1"), lock_facts("r2"));
-    lab.world
-        .lock(&lab.host, "c", &first, &Default::default())
-        .await
-        .unwrap()
-        .unwrap();
+    lab.world.lock(&lab.host, "c", &first, &Default::default()).await.unwrap().unwrap();
     let records = lab.world.settings().host_state_root.clone().unwrap();
     let format = format!("{records}/.format");
     assert_eq!(std::fs::read_to_string(&format).unwrap(), "2\n");
     std::fs::write(&format, "3\n").unwrap();
     let before = walk(&records);
     for error in [
-        lab.world
-            .lock(&lab.host, "d", &second, &Default::default())
-            .await
-            .unwrap_err(),
+        lab.world.lock(&lab.host, "d", &second, &Default::default()).await.unwrap_err(),
         lab.world.unlock(&lab.host, "c", "r1", 0).await.unwrap_err(),
     ] {
-        assert!(
-            error.to_string().contains("written by a newer runbook"),
-            "{error}"
-        );
+        assert!(error.to_string().contains("written by a newer runbook"), "{error}");
     }
     assert_eq!(walk(&records), before);
 }

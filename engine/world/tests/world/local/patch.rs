@@ -16,28 +16,18 @@ fn set_b(path: &str, value: &str) -> Action {
     let pieces = vec![
         Piece::Kept { start: 0, end: 11 },
         Piece::Text(value.to_owned()),
-        Piece::Kept {
-            start: 12,
-            end: OLD.len(),
-        },
+        Piece::Kept { start: 12, end: OLD.len() },
     ];
     let patch = FilePatch {
         sha256: sha256(OLD.replace('1', value).as_bytes()),
-        bases: vec![PatchBase {
-            from: None,
-            sha256: sha256(OLD.as_bytes()),
-            pieces,
-        }],
+        bases: vec![PatchBase { from: None, sha256: sha256(OLD.as_bytes()), pieces }],
         is_own: false,
         text: None,
     };
     Action::WriteFile {
         path: path.to_owned(),
         content: FileContent::Patched(Box::new(patch)),
-        access: Access {
-            mode: 0o440,
-            ..Access::default()
-        },
+        access: Access { mode: 0o440, ..Access::default() },
     }
 }
 

@@ -16,22 +16,10 @@ async fn a_probe_reads_everything_requested() {
     let port = listener.local_addr().unwrap().port();
     let request = ProbeRequest {
         files: vec![
-            FileQuery {
-                path: file.clone(),
-                content_limit: 100,
-            },
-            FileQuery {
-                path: file.clone(),
-                content_limit: 3,
-            },
-            FileQuery {
-                path: lab.path("none"),
-                content_limit: 10,
-            },
-            FileQuery {
-                path: link.clone(),
-                content_limit: 10,
-            },
+            FileQuery { path: file.clone(), content_limit: 100 },
+            FileQuery { path: file.clone(), content_limit: 3 },
+            FileQuery { path: lab.path("none"), content_limit: 10 },
+            FileQuery { path: link.clone(), content_limit: 10 },
         ],
         dirs: vec![dir.clone(), lab.path("none")],
         disks: vec![lab.path("deep/er/none")],
@@ -47,11 +35,7 @@ async fn a_probe_reads_everything_requested() {
         !facts.boot_id.is_empty() && facts.cores > 0 && facts.memory_bytes > 1 << 20,
         "{facts:?}"
     );
-    assert!(
-        facts.clock_offset_ms.abs() < 1000,
-        "{}",
-        facts.clock_offset_ms
-    );
+    assert!(facts.clock_offset_ms.abs() < 1000, "{}", facts.clock_offset_ms);
     assert_eq!(facts.files[&file].kind, FileKind::File);
     assert_eq!(
         facts.files[&file].content, None,
@@ -64,15 +48,8 @@ async fn a_probe_reads_everything_requested() {
     assert_eq!(facts.dirs[&dir].entries, ["member"]);
     assert!(!facts.dirs[&lab.path("none")].exists);
     assert!(facts.disks[&lab.path("deep/er/none")].available > 0);
-    assert!(
-        facts.ports[&port].is_some() && facts.ports[&1].is_none(),
-        "{:?}",
-        facts.ports
-    );
-    assert_eq!(
-        (facts.users["root"], facts.users["nobody-of-that-name"]),
-        (true, false)
-    );
+    assert!(facts.ports[&port].is_some() && facts.ports[&1].is_none(), "{:?}", facts.ports);
+    assert_eq!((facts.users["root"], facts.users["nobody-of-that-name"]), (true, false));
     let data_dir = &facts.data_dirs[&dir];
     assert!(
         data_dir.exists && data_dir.has_member && !data_dir.empty && !data_dir.mount_point,

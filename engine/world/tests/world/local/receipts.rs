@@ -39,10 +39,7 @@ async fn receipt(lab: &Lab, order: &Order) -> Receipt {
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_orders_before_during_and_after_their_run() {
     let lab = Arc::new(Lab::local().locked("r1").await);
-    let order = order(
-        "r1",
-        vec![wait_then_log(&lab, "done"), shell("exit 7".into())],
-    );
+    let order = order("r1", vec![wait_then_log(&lab, "done"), shell("exit 7".into())]);
     assert_eq!(receipt(&lab, &order).await, Receipt::Never);
     assert!(!Path::new(&lab.path("log")).exists());
     let running = start(&lab, &order);
@@ -50,10 +47,7 @@ async fn reports_orders_before_during_and_after_their_run() {
     assert_eq!(receipt(&lab, &order).await, Receipt::Running);
     std::fs::write(lab.path("go"), "").unwrap();
     let outcomes = running.await.unwrap();
-    assert!(
-        matches!(outcomes[1], Outcome::Failed { .. }),
-        "{outcomes:?}"
-    );
+    assert!(matches!(outcomes[1], Outcome::Failed { .. }), "{outcomes:?}");
     assert_eq!(receipt(&lab, &order).await, Receipt::Ended(outcomes));
     assert_eq!(std::fs::read_to_string(lab.path("log")).unwrap(), "done\n");
 }
@@ -66,15 +60,10 @@ async fn f05_a_killed_order_is_unknown() {
     while receipt(&lab, &order).await != Receipt::Running {}
     let started = std::fs::read_to_string(lab.path("state/c/h1/runs/r1/1-1/started")).unwrap();
     let pid = started.split(' ').next().unwrap();
-    let killed = std::process::Command::new("kill")
-        .args(["-KILL", pid])
-        .status();
+    let killed = std::process::Command::new("kill").args(["-KILL", pid]).status();
     assert!(killed.unwrap().success());
     let outcomes = running.await.unwrap();
-    assert!(
-        matches!(outcomes[..], [Outcome::Unknown { .. }]),
-        "{outcomes:?}"
-    );
+    assert!(matches!(outcomes[..], [Outcome::Unknown { .. }]), "{outcomes:?}");
     assert_eq!(receipt(&lab, &order).await, Receipt::Ended(outcomes));
     std::fs::write(lab.path("go"), "").unwrap();
 }
@@ -85,10 +74,7 @@ async fn an_undo_waits_for_its_forward_order() {
     let forward = order("r1", vec![wait_then_log(&lab, "forward")]);
     let undo = Order {
         undo: true,
-        ..order(
-            "r1",
-            vec![shell(format!("echo undo >>'{}'", lab.path("log")))],
-        )
+        ..order("r1", vec![shell(format!("echo undo >>'{}'", lab.path("log")))])
     };
     let running = start(&lab, &forward);
     while receipt(&lab, &forward).await != Receipt::Running {}
@@ -100,10 +86,7 @@ async fn an_undo_waits_for_its_forward_order() {
     std::fs::write(lab.path("go"), "").unwrap();
     running.await.unwrap();
     assert_eq!(undoing.await.unwrap(), [done(true)]);
-    assert_eq!(
-        std::fs::read_to_string(lab.path("log")).unwrap(),
-        "forward\nundo\n"
-    );
+    assert_eq!(std::fs::read_to_string(lab.path("log")).unwrap(), "forward\nundo\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -113,18 +96,12 @@ async fn an_undo_gives_up_if_its_forward_order_never_ends() {
     let undo = Order {
         undo: true,
         timeout_ms: 300,
-        ..order(
-            "r1",
-            vec![shell(format!("echo undo >>'{}'", lab.path("log")))],
-        )
+        ..order("r1", vec![shell(format!("echo undo >>'{}'", lab.path("log")))])
     };
     let running = start(&lab, &forward);
     while receipt(&lab, &forward).await != Receipt::Running {}
     let outcomes = lab.apply(undo.clone()).await.unwrap();
-    assert!(
-        failed(&outcomes[0]).1.contains("still runs"),
-        "{outcomes:?}"
-    );
+    assert!(failed(&outcomes[0]).1.contains("still runs"), "{outcomes:?}");
     assert_eq!(receipt(&lab, &undo).await, Receipt::Never);
     std::fs::write(lab.path("go"), "").unwrap();
     running.await.unwrap();
@@ -134,10 +111,7 @@ async fn an_undo_gives_up_if_its_forward_order_never_ends() {
 async fn resumes_an_interrupted_upload() {
     let lab = Lab::local().locked("r1").await;
     std::fs::write(lab.path("small"), "small").unwrap();
-    std::fs::File::create(lab.path("large"))
-        .unwrap()
-        .set_len(200 << 20)
-        .unwrap();
+    std::fs::File::create(lab.path("large")).unwrap().set_len(200 << 20).unwrap();
     let upload = |name: &str| Action::Upload {
         source: lab.path(name).into(),
         dest: lab.path(&format!("up/{name}")),
@@ -162,10 +136,7 @@ async fn resumes_an_interrupted_upload() {
     assert!(sending.await.unwrap_err().is_cancelled());
     let half = Receipt::Ended(vec![done(true), Outcome::NotStarted]);
     assert_eq!(receipt(&lab, &order).await, half);
-    assert_eq!(
-        lab.apply(order.clone()).await.unwrap(),
-        [done(true), done(true)]
-    );
+    assert_eq!(lab.apply(order.clone()).await.unwrap(), [done(true), done(true)]);
     let whole = Receipt::Ended(vec![done(true), done(true)]);
     assert_eq!(receipt(&lab, &order).await, whole);
 
@@ -204,19 +175,13 @@ async fn an_interrupted_cluster_change_counts_as_failed() {
         access: Access::default(),
     };
     let change = || Action::ChangeCluster {
-        change: runbook_model::change::ClusterChange::Compact {
-            keep: 1,
-            all_above: None,
-        },
+        change: runbook_model::change::ClusterChange::Compact { keep: 1, all_above: None },
         cluster_id: None,
         through: vec![],
     };
     let assert_interrupted = |outcome: &Outcome| {
         let (_, reason, _) = failed(outcome);
-        assert_eq!(
-            reason,
-            "it was interrupted: the cluster may have been changed"
-        );
+        assert_eq!(reason, "it was interrupted: the cluster may have been changed");
     };
     let first = order("r1", vec![change(), write("a")]);
     let Receipt::Ended(outcomes) = receipt(&lab, &first).await else {

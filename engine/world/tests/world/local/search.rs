@@ -10,21 +10,16 @@ async fn search(script: &str, extent: CopySearch) -> (Lab, SearchResult) {
     let mut lab = Lab::local();
     lab.settings.search_path = Some(lab.root());
     lab.world = RealWorld::new(lab.settings.clone());
-    let fixture = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../tests/fixtures/snapshots/3.5.16/deleted.db.gz"
-    );
+    let fixture =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/snapshots/3.5.16/deleted.db.gz");
     let prelude = r#"mkdir -p data/member/snap; db=data/member/snap/db; gzip -dc "$0" >$db"#;
     let made = std::process::Command::new("sh")
         .args(["-ec", &format!("{prelude}\n{script}"), fixture])
         .current_dir(lab.root())
         .status();
     assert!(made.unwrap().success());
-    let query = CopyQuery {
-        data_dir: lab.path("data"),
-        wal_dir: lab.path("data/member/wal"),
-        extent,
-    };
+    let query =
+        CopyQuery { data_dir: lab.path("data"), wal_dir: lab.path("data/member/wal"), extent };
     let mut result = lab.world.search_copies(&lab.host, &query).await;
     result.found.sort_by_key(|found| found.path.clone());
     (lab, result)
@@ -32,11 +27,7 @@ async fn search(script: &str, extent: CopySearch) -> (Lab, SearchResult) {
 
 fn names<'a>(lab: &Lab, result: &'a SearchResult) -> Vec<(&'a str, FoundKind)> {
     let start = lab.root().len() + 1;
-    result
-        .found
-        .iter()
-        .map(|found| (&found.path[start..], found.kind))
-        .collect()
+    result.found.iter().map(|found| (&found.path[start..], found.kind)).collect()
 }
 
 #[tokio::test]
@@ -46,10 +37,7 @@ async fn content_decides_and_links_are_not_followed() {
         seq 9999 >etcd-snapshot.db; gzip -k etcd-snapshot.db; ln -s g link; ln -s old dir; mkfifo pipe
         { printf '\214\015\004\011'; cat g; } >secret"#;
     let (lab, result) = search(script, CopySearch::Complete).await;
-    let directories = [
-        ("logs", FoundKind::LogDirectory),
-        ("old", FoundKind::Directory),
-    ];
+    let directories = [("logs", FoundKind::LogDirectory), ("old", FoundKind::Directory)];
     assert_eq!(
         names(&lab, &result),
         [
@@ -84,18 +72,14 @@ async fn found_files_are_read_or_explained() {
     let (lab, result) = search(script, CopySearch::Complete).await;
     let mut seen = Vec::new();
     for (found, is_whole) in result.found.iter().zip([false, true, false, true]) {
-        seen.push(
-            match lab.world.found_file(&lab.host, found, is_whole).await {
-                data::FileContent::Snapshot { path, database, .. } => {
-                    format!("{} {}", &path[lab.root().len()..], database.keys.is_some())
-                }
-                data::FileContent::Damaged(_) => "damaged".to_owned(),
-                data::FileContent::Unreadable(why) if why.contains("openssl") => {
-                    "encrypted".to_owned()
-                }
-                other => panic!("{other:?}"),
-            },
-        );
+        seen.push(match lab.world.found_file(&lab.host, found, is_whole).await {
+            data::FileContent::Snapshot { path, database, .. } => {
+                format!("{} {}", &path[lab.root().len()..], database.keys.is_some())
+            }
+            data::FileContent::Damaged(_) => "damaged".to_owned(),
+            data::FileContent::Unreadable(why) if why.contains("openssl") => "encrypted".to_owned(),
+            other => panic!("{other:?}"),
+        });
     }
     assert_eq!(seen, ["/a false", "damaged", "encrypted", "/d/a true"]);
 }

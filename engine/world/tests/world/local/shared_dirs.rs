@@ -10,10 +10,7 @@ use runbook_model::host::MemberSpec;
 
 use super::*;
 
-const OWN: [&str; 2] = [
-    "member/snap/db",
-    "wal/main/0000000000000000-0000000000000000.wal",
-];
+const OWN: [&str; 2] = ["member/snap/db", "wal/main/0000000000000000-0000000000000000.wal"];
 const OTHERS: [&str; 4] = [
     "events/member/snap/db",
     "wal/events/0000000000000000-0000000000000000.wal",
@@ -32,12 +29,8 @@ fn create(dir: &str, names: &[&str]) {
 #[track_caller]
 fn assert_holds(dir: &str, names: &[&str]) {
     let files = walk(dir);
-    let found = files
-        .iter()
-        .map(|path| path.strip_prefix(dir).unwrap().to_str().unwrap());
-    let found: BTreeSet<_> = found
-        .filter(|name| !name.starts_with(".runbook-"))
-        .collect();
+    let found = files.iter().map(|path| path.strip_prefix(dir).unwrap().to_str().unwrap());
+    let found: BTreeSet<_> = found.filter(|name| !name.starts_with(".runbook-")).collect();
     assert_eq!(found, names.iter().copied().collect());
 }
 
@@ -61,19 +54,13 @@ async fn change(lab: &Lab, number: u32, action: Action) {
 }
 
 async fn facts(lab: &Lab, dir: &str) -> DataDirFacts {
-    let request = ProbeRequest {
-        data_dirs: vec![dir.into()],
-        ..ProbeRequest::default()
-    };
+    let request = ProbeRequest { data_dirs: vec![dir.into()], ..ProbeRequest::default() };
     let facts = lab.world.probe(&lab.host, &request).await.unwrap();
     facts.data_dirs[dir].clone()
 }
 
 fn archive(dir: &str) -> Action {
-    Action::ArchiveDataDir {
-        data_dir: dir.into(),
-        aside: format!("{dir}.r1"),
-    }
+    Action::ArchiveDataDir { data_dir: dir.into(), aside: format!("{dir}.r1") }
 }
 
 fn reinstate(dir: &str) -> Action {

@@ -5,10 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use super::*;
 
 fn access(mode: u32) -> Access {
-    Access {
-        mode,
-        ..Access::default()
-    }
+    Access { mode, ..Access::default() }
 }
 
 /// Writes files in a lab, and undoes that.
@@ -27,11 +24,7 @@ impl FileLab {
     }
 
     fn write(&self, name: &str, content: &str, mode: u32) -> Action {
-        Action::WriteFile {
-            path: self.0.path(name),
-            content: content.into(),
-            access: access(mode),
-        }
+        Action::WriteFile { path: self.0.path(name), content: content.into(), access: access(mode) }
     }
 
     fn upload(&self, name: &str, content: &[u8], mode: u32) -> Action {
@@ -52,24 +45,13 @@ impl FileLab {
     }
 
     async fn apply(&self, step: usize, attempt: u32, actions: Vec<Action>) -> Vec<Outcome> {
-        let order = Order {
-            step,
-            attempt,
-            ..order("r1", actions)
-        };
+        let order = Order { step, attempt, ..order("r1", actions) };
         self.0.apply(order).await.unwrap()
     }
 
     async fn undo(&self, step: usize, attempt: u32, names: &[&str]) -> Vec<Outcome> {
-        let actions = names.iter().map(|name| Action::PutBack {
-            path: self.0.path(name),
-        });
-        let order = Order {
-            step,
-            attempt,
-            undo: true,
-            ..order("r1", actions.collect())
-        };
+        let actions = names.iter().map(|name| Action::PutBack { path: self.0.path(name) });
+        let order = Order { step, attempt, undo: true, ..order("r1", actions.collect()) };
         self.0.apply(order).await.unwrap()
     }
 
@@ -90,16 +72,7 @@ async fn restores_every_file() {
     files.create("large", &"x".repeat(100_000), 0o644);
     files.create("sent before", "sent", 0o600);
     symlink(files.0.path("text"), files.0.path("link")).unwrap();
-    let names = [
-        "text",
-        "mode",
-        "link",
-        "new",
-        "key",
-        "large",
-        "sent before",
-        "sent",
-    ];
+    let names = ["text", "mode", "link", "new", "key", "large", "sent before", "sent"];
     let states = || names.map(|name| files.state(name));
     let before = states();
     let actions = vec![
@@ -148,10 +121,7 @@ async fn restores_what_a_link_replaced() {
     let targets = || names.map(|name| std::fs::read_link(files.0.path(name)).ok());
     let before = targets();
     let actions = names.map(link).to_vec();
-    assert_eq!(
-        files.apply(1, 1, actions.clone()).await,
-        [true; 4].map(done)
-    );
+    assert_eq!(files.apply(1, 1, actions.clone()).await, [true; 4].map(done));
     assert!(targets().iter().flatten().all(|target| *target == *to));
     assert_eq!(files.apply(1, 2, actions).await, [false; 4].map(done));
     let refused = files.apply(2, 1, vec![link("dir")]).await;

@@ -31,10 +31,7 @@ struct Both<T> {
 
 impl<T: Clone> Both<T> {
     fn same(value: T) -> Self {
-        Self {
-            simulated: value.clone(),
-            real: value,
-        }
+        Self { simulated: value.clone(), real: value }
     }
 }
 
@@ -74,17 +71,11 @@ pub struct ClusterPair {
 pub type Difference = String;
 
 fn terms(probes: &[MemberProbe]) -> u64 {
-    statuses(probes)
-        .map(|(_, s)| s.raft_term)
-        .max()
-        .unwrap_or(0)
+    statuses(probes).map(|(_, s)| s.raft_term).max().unwrap_or(0)
 }
 
 fn indexes(probes: &[MemberProbe]) -> u64 {
-    statuses(probes)
-        .map(|(_, s)| s.raft_index)
-        .max()
-        .unwrap_or(0)
+    statuses(probes).map(|(_, s)| s.raft_index).max().unwrap_or(0)
 }
 
 /// A member that removes itself may stop before it has answered. Both results are fine.
@@ -131,10 +122,7 @@ impl ClusterPair {
             pair.real.start(i, &new(&all));
         }
         pair.wait_for_agreement()?;
-        pair.starts.push(MemberStart {
-            started,
-            ready: Instant::now(),
-        });
+        pair.starts.push(MemberStart { started, ready: Instant::now() });
         Ok(pair)
     }
 
@@ -179,11 +167,8 @@ impl ClusterPair {
             self.follow_leader(&real);
             let simulated = self.simulated.probes(Some(0));
             let mut real = observe(&self.real.names, &real, self.base_revisions.real);
-            let mut simulated = observe(
-                &self.simulated.names,
-                &simulated,
-                self.base_revisions.simulated,
-            );
+            let mut simulated =
+                observe(&self.simulated.names, &simulated, self.base_revisions.simulated);
             if !self.in_use_is_current {
                 real.ignore_in_use();
                 simulated.ignore_in_use();
@@ -223,17 +208,12 @@ impl ClusterPair {
     }
 
     fn probes(&mut self) -> Both<Vec<MemberProbe>> {
-        Both {
-            real: self.real.probes(None),
-            simulated: self.simulated.probes(None),
-        }
+        Both { real: self.real.probes(None), simulated: self.simulated.probes(None) }
     }
 
     fn leader(&mut self) -> usize {
         let probes = self.simulated.probes(None);
-        statuses(&probes)
-            .find(|(_, s)| s.leader == s.member_id)
-            .map_or(0, |(i, _)| i)
+        statuses(&probes).find(|(_, s)| s.leader == s.member_id).map_or(0, |(i, _)| i)
     }
 
     /// Runs an operation on both clusters, and compares the results and the clusters.
@@ -267,10 +247,7 @@ impl ClusterPair {
         }] += 1;
         self.wait_for_agreement()?;
         if matches!(operation, Operation::Start(..)) && simulated == OperationResult::Done {
-            self.starts.push(MemberStart {
-                started,
-                ready: Instant::now(),
-            });
+            self.starts.push(MemberStart { started, ready: Instant::now() });
         }
         self.wait_for_growth("term", terms, &before)?;
         self.wait_for_growth("index", indexes, &before)
@@ -311,12 +288,9 @@ impl ClusterPair {
             std::thread::sleep(ADD_INTERVAL.saturating_sub(self.added.elapsed()));
         }
 
-        let depends = matches!(
-            operation,
-            Operation::Add(..) | Operation::Remove(..) | Operation::Change(..)
-        );
-        self.starts
-            .retain(|start| start.ready.elapsed() < SETTLE_TIME);
+        let depends =
+            matches!(operation, Operation::Add(..) | Operation::Remove(..) | Operation::Change(..));
+        self.starts.retain(|start| start.ready.elapsed() < SETTLE_TIME);
         let is_young = |start: &MemberStart| start.started.elapsed() <= UNSETTLED_TIME;
         let is_unsettled = !self.starts.is_empty() && self.starts.iter().all(is_young);
         if (depends && !is_unsettled) || matches!(operation, Operation::Settle) {
@@ -364,10 +338,7 @@ impl ClusterPair {
                 let simulated = self.simulated.run(other, leader);
                 let is_answered = simulated != OperationResult::TimedOut;
                 let real = self.real.run(other, leader, is_answered);
-                Both {
-                    simulated,
-                    real: normalize(other, real),
-                }
+                Both { simulated, real: normalize(other, real) }
             }
         })
     }
@@ -394,10 +365,7 @@ impl ClusterPair {
         } else {
             OperationResult::Exited(self.real.cluster.log(i))
         };
-        Both {
-            simulated: OperationResult::Exited(error),
-            real,
-        }
+        Both { simulated: OperationResult::Exited(error), real }
     }
 
     fn rebase_revisions(&mut self) {
@@ -416,11 +384,8 @@ impl ClusterPair {
             probes.iter().map(hash).collect()
         };
         let real = hashes(&self.real.probes(Some(revision + self.base_revisions.real)));
-        let simulated = hashes(
-            &self
-                .simulated
-                .probes(Some(revision + self.base_revisions.simulated)),
-        );
+        let simulated =
+            hashes(&self.simulated.probes(Some(revision + self.base_revisions.simulated)));
         let known = self.hashes.entry(revision).or_default();
         for (real, simulated) in real.iter().zip(&simulated) {
             if let (Some(real), Some(simulated)) = (*real, *simulated) {
@@ -437,9 +402,6 @@ impl ClusterPair {
         let result = |hashes: &[Option<u32>]| {
             OperationResult::Hashes(hashes.iter().map(|h| h.map(|_| 1)).collect())
         };
-        Ok(Both {
-            simulated: result(&simulated),
-            real: result(&real),
-        })
+        Ok(Both { simulated: result(&simulated), real: result(&real) })
     }
 }

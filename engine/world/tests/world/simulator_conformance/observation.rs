@@ -72,10 +72,7 @@ impl MemberNames {
     }
 
     pub fn name(&self, id: u64) -> String {
-        self.names
-            .get(&id)
-            .cloned()
-            .unwrap_or_else(|| "?".to_owned())
+        self.names.get(&id).cloned().unwrap_or_else(|| "?".to_owned())
     }
 
     /// Learns ids from the members' own reports, and from their member lists.

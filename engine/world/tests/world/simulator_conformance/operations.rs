@@ -70,18 +70,11 @@ pub struct StartOptions {
 }
 
 pub fn existing(with: &[usize]) -> StartOptions {
-    StartOptions {
-        state: "existing",
-        with: with.to_vec(),
-        token: "test",
-    }
+    StartOptions { state: "existing", with: with.to_vec(), token: "test" }
 }
 
 pub fn new(with: &[usize]) -> StartOptions {
-    StartOptions {
-        state: "new",
-        ..existing(with)
-    }
+    StartOptions { state: "new", ..existing(with) }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,9 +111,6 @@ pub const QUOTA: u64 = 16 << 20;
 
 /// The member's peer URL with another port.
 pub fn at_port(spec: &MemberSpec, peer_port: u16) -> String {
-    let spec = MemberSpec {
-        peer_port,
-        ..spec.clone()
-    };
+    let spec = MemberSpec { peer_port, ..spec.clone() };
     spec.peer_url()
 }

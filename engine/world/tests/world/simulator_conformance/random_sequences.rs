@@ -17,10 +17,7 @@ const LENGTH: usize = 14;
 /// `RUNBOOK_TEST_SEEDS="5 6 7"` runs other sequences.
 fn seeds() -> Vec<u64> {
     let seeds = std::env::var("RUNBOOK_TEST_SEEDS").unwrap_or_else(|_| "1 2 3".to_owned());
-    seeds
-        .split_whitespace()
-        .map(|s| s.parse().unwrap())
-        .collect()
+    seeds.split_whitespace().map(|s| s.parse().unwrap()).collect()
 }
 
 /// A small random number generator of our own, so that a seed means the same with every version of
@@ -59,9 +56,7 @@ impl Candidates {
         let all = 0..probes.len();
         let (stopped, running): (Vec<_>, Vec<_>) = all.partition(|i| is_stopped(&probes[*i]));
         let age = |s: &&MemberStatus| (s.raft_term, s.raft_index);
-        let with_list = statuses(&probes)
-            .map(|(_, s)| s)
-            .filter(|s| s.members.is_some());
+        let with_list = statuses(&probes).map(|(_, s)| s).filter(|s| s.members.is_some());
         let list = with_list.max_by_key(age).and_then(|s| s.members.clone());
         let list = list.unwrap_or_default();
         let index_by_urls =
@@ -74,13 +69,8 @@ impl Candidates {
         let learners = list.iter().filter(|m| m.is_learner).filter_map(index);
         Self {
             serving: statuses(&probes).map(|(i, _)| i).collect(),
-            halted: learners
-                .filter(|i| started.contains(i) && stopped.contains(i))
-                .collect(),
-            revision: statuses(&probes)
-                .map(|(_, s)| s.revision)
-                .min()
-                .unwrap_or(0),
+            halted: learners.filter(|i| started.contains(i) && stopped.contains(i)).collect(),
+            revision: statuses(&probes).map(|(_, s)| s.revision).min().unwrap_or(0),
             running,
             stopped,
             known: known.clone(),

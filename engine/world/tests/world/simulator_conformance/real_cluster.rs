@@ -49,9 +49,7 @@ async fn within<T>(
 
 impl RealCluster {
     pub fn new(cluster: TestCluster) -> Self {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         Self {
             cluster,
             names: MemberNames::default(),
@@ -62,19 +60,13 @@ impl RealCluster {
 
     /// Reads all members at the same time.
     pub fn probes(&mut self, hash_at: Option<i64>) -> Vec<MemberProbe> {
-        let query = MemberQuery {
-            hash_at,
-            hash_up_to: None,
-            timeout_ms: PROBE_LIMIT_MS,
-        };
+        let query = MemberQuery { hash_at, hash_up_to: None, timeout_ms: PROBE_LIMIT_MS };
         let specs = self.cluster.specs();
         let probes = self.runtime.block_on(async {
             let mut tasks = Vec::new();
             for spec in specs.clone() {
                 let members = Arc::clone(&self.members);
-                tasks.push(tokio::spawn(
-                    async move { members.probe(&spec, query).await },
-                ));
+                tasks.push(tokio::spawn(async move { members.probe(&spec, query).await }));
             }
             let mut probes = Vec::new();
             for task in tasks {
@@ -101,8 +93,7 @@ impl RealCluster {
         let specs = self.cluster.specs();
         let pair = |i: &usize| format!("{}={}", specs[*i].name, specs[*i].peer_url());
         let initial: Vec<_> = options.with.iter().map(pair).collect();
-        self.cluster
-            .start_member_with(i, options.state, &initial.join(","), options.token);
+        self.cluster.start_member_with(i, options.state, &initial.join(","), options.token);
     }
 
     /// `is_answered`: whether the simulator says that there is an answer.
@@ -112,11 +103,7 @@ impl RealCluster {
         leader: usize,
         is_answered: bool,
     ) -> OperationResult {
-        let limit = if is_answered {
-            CALL_LIMIT
-        } else {
-            UNANSWERED_LIMIT
-        };
+        let limit = if is_answered { CALL_LIMIT } else { UNANSWERED_LIMIT };
         let through = match operation {
             Operation::Put(t, _)
             | Operation::PutLarge(t, _)
@@ -178,11 +165,7 @@ impl RealCluster {
             }
             Operation::Add(_, i, learner) => {
                 let options = MemberAddOptions::new();
-                let options = if *learner {
-                    options.with_is_learner()
-                } else {
-                    options
-                };
+                let options = if *learner { options.with_is_learner() } else { options };
                 let urls = [self.cluster.members[*i].spec.peer_url()];
                 let added = within(limit, client.member_add(urls, Some(options))).await?;
                 return Ok(added.member().map(|m| m.id()));
@@ -229,9 +212,7 @@ impl RealCluster {
             last = Ok(None);
             while last.is_ok() {
                 let value = "7".repeat(size);
-                last = within(CALL_LIMIT, client.put("large", value, None))
-                    .await
-                    .map(|_| None);
+                last = within(CALL_LIMIT, client.put("large", value, None)).await.map(|_| None);
             }
         }
         last

@@ -354,34 +354,14 @@ fn planned(pair: &ClusterPair) -> Vec<Operation> {
         peer_urls: peer_urls.clone(),
         learner: true,
     };
-    let promote = ClusterChange::PromoteMember {
-        member: host(3),
-        peer_urls: peer_urls.clone(),
-        lag: 1_000,
-    };
-    let remove = ClusterChange::RemoveMember {
-        name,
-        id: None,
-        peer_urls,
-    };
+    let promote =
+        ClusterChange::PromoteMember { member: host(3), peer_urls: peer_urls.clone(), lag: 1_000 };
+    let remove = ClusterChange::RemoveMember { name, id: None, peer_urls };
     let leader = ClusterChange::MoveLeader { from: host(0) };
-    let compact = |keep| ClusterChange::Compact {
-        keep,
-        all_above: None,
-    };
+    let compact = |keep| ClusterChange::Compact { keep, all_above: None };
     let disarm = ClusterChange::DisarmNospace { member: host(0) };
-    let defragment = |n, above| ClusterChange::Defragment {
-        member: host(n),
-        above,
-    };
-    let changes = [
-        leader.clone(),
-        leader,
-        promote.clone(),
-        remove.clone(),
-        add.clone(),
-        add,
-    ];
+    let defragment = |n, above| ClusterChange::Defragment { member: host(n), above };
+    let changes = [leader.clone(), leader, promote.clone(), remove.clone(), add.clone(), add];
     // A small database may have no free page at all, which leaves nothing to defragment.
     let mut all = vec![PutLarge(0, "a".to_owned()), put(0, "a"), Compact(0, 0)];
     all.extend(changes.into_iter().map(|c| Change(0, c)));
@@ -436,10 +416,7 @@ fn run_all(runs: &[NamedRun<'_>]) -> Vec<(String, Result<Compared, String>)> {
         while let Some(named) = runs.get(next.fetch_add(1, Ordering::Relaxed)) {
             let end = catch_unwind(AssertUnwindSafe(&named.run));
             let end = end.unwrap_or_else(|_| Err("it panicked".to_owned()));
-            let end = end.map(|pair| Compared {
-                agreed: pair.agreed,
-                counts: pair.counts,
-            });
+            let end = end.map(|pair| Compared { agreed: pair.agreed, counts: pair.counts });
             ends.push((named.name.clone(), end));
         }
         ends
@@ -472,12 +449,7 @@ pub fn check_all(runs: &[NamedRun<'_>]) {
         agreed - counts.iter().sum::<usize>(),
         ends.len()
     );
-    assert!(
-        differences.is_empty(),
-        "{} differ\n{}",
-        differences.len(),
-        differences.join("\n")
-    );
+    assert!(differences.is_empty(), "{} differ\n{}", differences.len(), differences.join("\n"));
 }
 
 fn run(version: &str, first: usize, operations: &[Operation]) -> Result<ClusterPair, String> {

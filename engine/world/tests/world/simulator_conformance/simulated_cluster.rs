@@ -53,26 +53,17 @@ impl SimulatedCluster {
         }
         let world = runtime.block_on(async { SimWorld::new(model) });
         let epoch = runtime.block_on(async { tokio::time::Instant::now() });
-        Self {
-            names: MemberNames::default(),
-            specs,
-            world,
-            orders: 0,
-            epoch,
-            runtime,
-        }
+        Self { names: MemberNames::default(), specs, world, orders: 0, epoch, runtime }
     }
 
     /// Advances the simulated clock to `elapsed` after its start. Simulated calls take time, too, so
     /// adding the real time between two calls would let the simulator run ahead.
     pub fn advance_to(&self, elapsed: Duration) {
-        self.runtime
-            .block_on(async { tokio::time::sleep_until(self.epoch + elapsed).await });
+        self.runtime.block_on(async { tokio::time::sleep_until(self.epoch + elapsed).await });
     }
 
     fn advance(&self, time: Duration) {
-        self.runtime
-            .block_on(async { tokio::time::sleep(time).await });
+        self.runtime.block_on(async { tokio::time::sleep(time).await });
     }
 
     pub fn edit<T>(&self, change: impl FnOnce(&mut Model) -> T) -> T {
@@ -80,11 +71,7 @@ impl SimulatedCluster {
     }
 
     pub fn probes(&mut self, hash_at: Option<i64>) -> Vec<MemberProbe> {
-        let query = MemberQuery {
-            hash_at,
-            hash_up_to: None,
-            timeout_ms: 1,
-        };
+        let query = MemberQuery { hash_at, hash_up_to: None, timeout_ms: 1 };
         let probes: Vec<_> = self.runtime.block_on(async {
             let mut probes = Vec::new();
             for spec in &self.specs {
@@ -111,10 +98,7 @@ impl SimulatedCluster {
         let initial: Vec<_> = options.with.iter().map(pair).collect();
         let mut config = config_text(spec, &initial.join(","), options.token, options.state);
         config.push_str(&format!("ETCD_QUOTA_BACKEND_BYTES={QUOTA}\n"));
-        let file = |content: String| File {
-            content: Some(content),
-            ..File::default()
-        };
+        let file = |content: String| File { content: Some(content), ..File::default() };
         let unit = format!("/etc/systemd/system/{}.service", spec.unit);
         self.edit(|model| {
             let host = model.hosts.get_mut(&spec.host).unwrap();
@@ -258,10 +242,7 @@ impl SimulatedCluster {
         let initial = format!("{}={}", spec.name, spec.peer_url());
         self.edit(|model| {
             let saved = model.control[SNAPSHOT].clone();
-            let file = File {
-                snapshot: saved.snapshot,
-                ..File::default()
-            };
+            let file = File { snapshot: saved.snapshot, ..File::default() };
             let host = model.hosts.get_mut(&spec.host).unwrap();
             host.files.insert(SNAPSHOT.to_owned(), file);
         });
@@ -319,17 +300,11 @@ impl SimulatedCluster {
             journal: Default::default(),
         };
         let host = self.host(i);
-        let lock = LockFacts {
-            run: RUN.to_owned(),
-            holder: "root@ops1".to_owned(),
-            since: String::new(),
-        };
+        let lock =
+            LockFacts { run: RUN.to_owned(), holder: "root@ops1".to_owned(), since: String::new() };
         let outcomes = self.runtime.block_on(async {
             let (progress, _) = tokio::sync::mpsc::unbounded_channel();
-            let locked = self
-                .world
-                .lock(&host, "test", &lock, &Default::default())
-                .await;
+            let locked = self.world.lock(&host, "test", &lock, &Default::default()).await;
             locked.unwrap().unwrap();
             self.world.apply(&host, order, progress).await.unwrap()
         });

@@ -94,9 +94,7 @@ pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> Command
         kubeadm::manifests(&job, context)?
     };
 
-    let Manifests {
-        name, namespace, ..
-    } = &manifests;
+    let Manifests { name, namespace, .. } = &manifests;
     let own = [
         json!({"apiVersion": "v1", "kind": "ConfigMap", "data": manifests.files}),
         cron_job(job.args, &manifests.pod),
@@ -133,10 +131,7 @@ fn job_name(given: &str) -> Result<String, Failure> {
             format!(
                 "a CronJob's name has at most {LONGEST_JOB_NAME} characters, and this one starts with `{PREFIX}`"
             ),
-            &format!(
-                "choose a --name of up to {} characters",
-                LONGEST_JOB_NAME - PREFIX.len()
-            ),
+            &format!("choose a --name of up to {} characters", LONGEST_JOB_NAME - PREFIX.len()),
         ));
     }
     object_name(&name).map_err(|why| Failure::usage(why, "choose another --name"))

@@ -19,17 +19,8 @@ pub(super) struct PodSpec<'a> {
 impl<'a> PodSpec<'a> {
     /// `name` is that of the job's ConfigMap.
     pub fn new(job: &'a Job<'a>, name: &str) -> Self {
-        let mut pod = Self {
-            job,
-            volumes: Vec::new(),
-            mounts: Vec::new(),
-            variables: Vec::new(),
-        };
-        pod.mount(
-            "inventory",
-            INVENTORY_DIR,
-            json!({"configMap": {"name": name}}),
-        );
+        let mut pod = Self { job, volumes: Vec::new(), mounts: Vec::new(), variables: Vec::new() };
+        pod.mount("inventory", INVENTORY_DIR, json!({"configMap": {"name": name}}));
         pod.mount("tmp", "/tmp", json!({"emptyDir": {}}));
         pod.set("HOME", "/tmp");
         pod.set("TMPDIR", "/tmp");
@@ -61,10 +52,8 @@ impl<'a> PodSpec<'a> {
     /// Mounts a file of the node at the same path, read-only. `kind` is a type of `hostPath`.
     pub fn mount_from_node(&mut self, path: &str, kind: &str) {
         let name = format!("node-{}", self.volumes.len());
-        self.volumes
-            .push(json!({"name": name, "hostPath": {"path": path, "type": kind}}));
-        self.mounts
-            .push(json!({"name": name, "mountPath": path, "readOnly": true}));
+        self.volumes.push(json!({"name": name, "hostPath": {"path": path, "type": kind}}));
+        self.mounts.push(json!({"name": name, "mountPath": path, "readOnly": true}));
     }
 
     pub fn set(&mut self, name: &str, value: &str) {
@@ -73,8 +62,7 @@ impl<'a> PodSpec<'a> {
 
     /// Sets a variable to a field of the pod.
     pub fn set_from(&mut self, name: &str, field: &str) {
-        self.variables
-            .push(json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": field}}}));
+        self.variables.push(json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": field}}}));
     }
 
     /// `spec` has the pod's other fields.
@@ -85,9 +73,7 @@ impl<'a> PodSpec<'a> {
             Task::Prune => json!(["runbook", "backups", "prune", "-i", inventory]),
         };
         let secrets = self.job.args.secret.iter();
-        let secrets: Vec<_> = secrets
-            .map(|name| json!({"secretRef": {"name": name}}))
-            .collect();
+        let secrets: Vec<_> = secrets.map(|name| json!({"secretRef": {"name": name}})).collect();
 
         spec["restartPolicy"] = "Never".into();
         spec["enableServiceLinks"] = false.into();

@@ -95,9 +95,7 @@ fn access_warning(
 
 fn check_certificate(spec: &MemberSpec) -> Result<(), Failure> {
     if spec.client_cert.is_none()
-        && std::path::Path::new(&spec.control_pki_dir)
-            .join("client.crt")
-            .exists()
+        && std::path::Path::new(&spec.control_pki_dir).join("client.crt").exists()
     {
         return Err(Failure::input(
             "the CronJob can't use the control node's client certificate",
@@ -126,16 +124,8 @@ fn rules(members: &Members<'_>) -> Vec<Value> {
     let all = [
         ("pods", &["get"][..], names.clone()),
         ("pods/portforward", &["get", "create"], names),
-        (
-            "configmaps",
-            &["get"],
-            pods().flat_map(|pod| &pod.config_maps).collect(),
-        ),
-        (
-            "secrets",
-            &["get"],
-            pods().flat_map(|pod| &pod.secrets).collect(),
-        ),
+        ("configmaps", &["get"], pods().flat_map(|pod| &pod.config_maps).collect()),
+        ("secrets", &["get"], pods().flat_map(|pod| &pod.secrets).collect()),
     ];
     // A rule without names would be for all objects.
     let needed = all.into_iter().filter(|(.., names)| !names.is_empty());

@@ -89,12 +89,7 @@ impl JobStore {
         }
         // The control node has evaluated these values, so the job must take them as they are.
         mark_unsafe(&mut variables);
-        let mut store = Self {
-            variables,
-            secret_files: Vec::new(),
-            secrets,
-            signers: None,
-        };
+        let mut store = Self { variables, secret_files: Vec::new(), secrets, signers: None };
 
         // The job can't ask for a passphrase. A key that only the Secret has can't be tried.
         match backups.keys().without_asking().unlock_signing_key() {
@@ -200,16 +195,10 @@ fn check_vaults(settings: &BackupSettings) -> Result<(), Failure> {
 }
 
 fn place(job: &CronJobArgs, settings: &BackupSettings) -> Result<String, Failure> {
-    let bucket = settings
-        .store
-        .as_ref()
-        .filter(|store| is_url(store))
-        .map(|url| url.display().to_string());
+    let bucket =
+        settings.store.as_ref().filter(|store| is_url(store)).map(|url| url.display().to_string());
     let has_credentials = |url: &String| {
-        url.contains(MASK)
-            || url
-                .split_once('?')
-                .is_some_and(|(_, query)| query.contains('='))
+        url.contains(MASK) || url.split_once('?').is_some_and(|(_, query)| query.contains('='))
     };
     if job.claim.is_none() && bucket.as_ref().is_some_and(has_credentials) {
         return Err(Failure::input(
@@ -217,14 +206,10 @@ fn place(job: &CronJobArgs, settings: &BackupSettings) -> Result<String, Failure
             "remove them, put the bucket's keys into a Secret, and pass `--secret NAME`".to_owned(),
         ));
     }
-    job.claim
-        .as_ref()
-        .map(|_| CLAIM_DIR.to_owned())
-        .or(bucket)
-        .ok_or_else(|| {
-            Failure::usage(
-                "the CronJob has no place for its backups",
-                "set `backup_store` to a bucket, or pass `--claim NAME`",
-            )
-        })
+    job.claim.as_ref().map(|_| CLAIM_DIR.to_owned()).or(bucket).ok_or_else(|| {
+        Failure::usage(
+            "the CronJob has no place for its backups",
+            "set `backup_store` to a bucket, or pass `--claim NAME`",
+        )
+    })
 }
