@@ -387,7 +387,8 @@ pub fn catalogue_markdown() -> String {
     out.push_str("\n## Functions\n\n| function | returns | meaning |\n|---|---|---|\n");
     for entry in FUNCTIONS {
         let empty = if entry.may_be_empty { ", can be empty" } else { "" };
-        let (usage, result) = (signature(entry.name, entry.arguments), result_type(entry));
+        let usage = signature(entry.name, entry.arguments);
+        let result = result_type(entry);
         let _ = writeln!(out, "| `{usage}` | {result}{empty} | {} |", escape_cell(entry.doc));
     }
     out.push_str(

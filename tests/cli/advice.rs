@@ -76,7 +76,8 @@ struct Text {
 #[test]
 fn every_mentioned_command_is_valid() {
     let sandbox = Sandbox::new();
-    let (mut seen, mut wrong) = (BTreeSet::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut wrong = Vec::new();
     for Text { file, text } in all_texts() {
         for command in commands(&text) {
             if !seen.insert(command.clone()) {
@@ -98,7 +99,9 @@ fn every_mentioned_command_is_valid() {
 #[test]
 fn every_mentioned_runbook_and_parameter_exists() {
     let shipped = shipped();
-    let (mut named, mut given, mut wrong) = (0, 0, Vec::new());
+    let mut named = 0;
+    let mut given = 0;
+    let mut wrong = Vec::new();
     for Text { file, text } in all_texts() {
         // Parameters belong to the runbook that was mentioned last.
         let mut runbook = None;
@@ -141,7 +144,8 @@ fn every_mentioned_option_exists() {
         option.to_owned()
     }));
     let known: BTreeSet<String> = known.chain(FOREIGN_OPTIONS.map(str::to_owned)).collect();
-    let (mut seen, mut wrong) = (0, Vec::new());
+    let mut seen = 0;
+    let mut wrong = Vec::new();
     // Documents mention options of many other programs. Their runbook commands are checked above.
     let shown = all_texts().into_iter();
     for Text { file, text } in shown.filter(|text| !text.file.ends_with(".md")) {

@@ -77,7 +77,8 @@ fn lists_several_snapshots_with_the_paths_that_choose_them() {
     for (path, inside) in
         [("dir", "dir"), ("zip", "zip"), ("tgz", "tgz/dir"), ("tgz/dir", "tgz/dir")]
     {
-        let (a, b) = (format!("{inside}/a.db"), format!("{inside}/b.db"));
+        let a = format!("{inside}/a.db");
+        let b = format!("{inside}/b.db");
         assert_refuses(&sandbox, path, &[&a, &b, "revision", "2026-01-02", "03:04"]);
         assert_finds(&sandbox, &a, "a.db");
         assert_finds(&sandbox, &b, "b.db");
@@ -169,7 +170,8 @@ fn stays_within_its_limits_and_writes_no_archived_path() {
 #[test]
 fn restores_a_snapshot_that_is_on_a_host() {
     let cluster = LocalCluster::new(1, 1);
-    let (sandbox, dir) = (&cluster.sandbox, cluster.sandbox.path().join("old copies"));
+    let sandbox = &cluster.sandbox;
+    let dir = cluster.sandbox.path().join("old copies");
     std::fs::create_dir(&dir).unwrap();
     for day in ["monday", "tuesday"] {
         cluster.etcdctl(&["put", "day", day]);

@@ -449,7 +449,8 @@ fn clusters_that_are_given_by_address_get_a_store_each() {
     let clusters = [("first", deployed(1, "")), ("second", deployed(1, ""))];
     let shared = Sandbox::new();
     let runbook = |(host, cluster): &(&str, LocalCluster), command: &[&str]| {
-        let (dir, (client, peer)) = (cluster.sandbox.path().display(), cluster.ports[0]);
+        let dir = cluster.sandbox.path().display();
+        let (client, peer) = cluster.ports[0];
         let variables = format!(
             "ansible_connection=local etcd_address=127.0.0.1 etcd_service_manager=process \
              etcd_name=etcd1 etcd_client_port={client} etcd_peer_port={peer} pki_dir={dir}/pki \

@@ -78,7 +78,8 @@ fn written_during_question() -> (LocalCluster, Terminal, String) {
 fn a_restore_is_not_resumed_over_a_cluster_that_has_healed() {
     let (cluster, terminal, _) = written_during_question();
     terminal.kill();
-    let (pid, status) = (cluster.pid(1), run(&cluster, "status").stdout);
+    let pid = cluster.pid(1);
+    let status = run(&cluster, "status").stdout;
     assert!(status.contains("runbook rollback") && !status.contains("runbook resume"), "{status}");
     assert!(ends_with(5, &cluster, "resume last --yes").contains("quorum-lost"));
     assert_eq!((cluster.pid(1), count(&cluster, "new")), (pid, 3));
@@ -117,7 +118,8 @@ fn overrides_for_a_cluster_that_was_down_do_not_discard_its_new_writes() {
 /// Writes `restore.etcdrb` as a user's runbook that pauses on failure, with one more step.
 fn own_restore(cluster: &LocalCluster, before: &str, program: &str) {
     let shipped = cluster.succeeds(&["view", "restore"]).stdout;
-    let (before, root) = (format!("step \"{before}\""), cluster.sandbox.path().display());
+    let before = format!("step \"{before}\"");
+    let root = cluster.sandbox.path().display();
     let step = format!(
         "step \"Own\" on members rolling 1 {{\nshell \"cd {root}; {program}\"\n}}\n{before}"
     );

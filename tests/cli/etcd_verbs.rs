@@ -390,7 +390,8 @@ fn file_changes_only_the_mode_and_a_rollback_brings_it_back() {
 #[runbook_test::needs(server)]
 #[test]
 fn a_saved_plan_restores_the_copy_of_another_cluster_that_it_was_made_with() {
-    let (production, staging) = (LocalCluster::new(1, 1), LocalCluster::new(1, 1));
+    let production = LocalCluster::new(1, 1);
+    let staging = LocalCluster::new(1, 1);
     for (key, value) in [("/secrets/a", "hush"), ("/app", "1"), ("/secrets/a", "hush")] {
         production.etcdctl(&["put", key, value]);
     }

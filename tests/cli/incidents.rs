@@ -173,7 +173,8 @@ fn keeps_settings_of_other_tools() {
 
     // The WAL is in a separate directory.
     cluster.kill(1);
-    let (data, log) = (root.join("e1/data/member/wal"), root.join("e1/wal"));
+    let data = root.join("e1/data/member/wal");
+    let log = root.join("e1/wal");
     fs::rename(data, &log).unwrap();
     let config = root.join("e1/etcd.conf");
     let text = fs::read_to_string(&config).unwrap();

@@ -218,7 +218,8 @@ fn a_move_to_new_hosts_names_the_endpoints_and_the_teams_own_steps() {
     }"#;
     sandbox.write("move.etcdrb", text.as_bytes());
     let plan = json(&sandbox, "move", &[]);
-    let (does, down) = (line(&plan, "does"), line(&plan, "down"));
+    let does = line(&plan, "does");
+    let down = line(&plan, "down");
     assert!(
         does.contains("with b1, b2 and b3") && does.contains("restarts haproxy on lb1"),
         "{does}"

@@ -45,7 +45,8 @@ fn bob_sets(fixture: &Fixture, value: &str) {
 #[test]
 fn a_later_change_stops_resume_and_rollback() {
     let fixture = stopped();
-    let (sandbox, run) = (&fixture.sandbox, last_run(&fixture.sandbox));
+    let sandbox = &fixture.sandbox;
+    let run = last_run(&fixture.sandbox);
     bob_sets(&fixture, "value=bob");
     for verb in ["resume", "rollback"] {
         let output = sandbox.runbook(&[verb, "last"]);
@@ -189,7 +190,8 @@ mod cluster {
     #[test]
     fn neither_names_nor_clocks_hide_a_later_run() {
         let cluster = deployed();
-        let (sandbox, deploy) = (&cluster.sandbox, last_run(&cluster.sandbox));
+        let sandbox = &cluster.sandbox;
+        let deploy = last_run(&cluster.sandbox);
         let offers_resume = || {
             let status = sandbox.runbook(&["status", "-i", "1.inv"]);
             (status.stdout + &status.stderr).contains("resume")

@@ -88,7 +88,8 @@ fn kubectl_and_its_plugin_end_when_runbook_is_killed() {
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let mut command = sandbox.command(".", &[("PATH", &path)], &STATUS);
     let mut runbook = command.stdout(Stdio::null()).spawn().unwrap();
-    let (mut alive, mut said) = (File::open(pipe).unwrap(), String::new());
+    let mut alive = File::open(pipe).unwrap();
+    let mut said = String::new();
     runbook.kill().unwrap();
     runbook.wait().unwrap();
     alive.read_to_string(&mut said).unwrap();

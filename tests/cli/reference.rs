@@ -139,7 +139,8 @@ type Entry = (String, String);
 
 /// The arguments and options under these headings of a help text.
 fn help_entries(help: &str, is_wanted: impl Fn(&str) -> bool) -> Vec<Entry> {
-    let (mut entries, mut heading) = (Vec::<Entry>::new(), "");
+    let mut entries = Vec::<Entry>::new();
+    let mut heading = "";
     for line in help.lines().filter(|line| !line.trim().is_empty()) {
         let text = line.trim();
         match (line.len() - line.trim_start().len(), entries.last_mut()) {
@@ -183,9 +184,11 @@ fn commands(sandbox: &Sandbox) -> String {
         entries.retain(|(name, _)| !name.starts_with("-l,"));
         (group, entries)
     });
-    let (mut index, mut sections) = (Vec::new(), String::new());
+    let mut index = Vec::new();
+    let mut sections = String::new();
     for command in COMMANDS {
-        let (name, text) = (command.join(" "), help(sandbox, command));
+        let name = command.join(" ");
+        let text = help(sandbox, command);
         let about = text.lines().next().unwrap();
         let link = format!("[`{name}`](#{})", command.join("-"));
         index.push(vec![link, about.to_owned()]);
@@ -240,7 +243,8 @@ impl Loader for ShippedFiles {
 }
 
 fn runbooks(sandbox: &Sandbox) -> String {
-    let (mut out, mut libraries) = (String::new(), String::new());
+    let mut out = String::new();
+    let mut libraries = String::new();
     for line in sandbox.runbook(&["view"]).stdout.lines() {
         let name = line.split(' ').next().unwrap();
         let source = ShippedFiles.import(name, "").ok().unwrap();

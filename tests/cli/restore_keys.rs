@@ -36,7 +36,8 @@ fn damage(cluster: &LocalCluster) -> i64 {
 fn writes_only_what_it_was_asked_to() {
     // Less than one transaction needs.
     let cluster = plain_member("etcd_extra={\"ETCD_MAX_TXN_OPS\":\"1\"}\n");
-    let (sandbox, before) = (&cluster.sandbox, damage(&cluster));
+    let sandbox = &cluster.sandbox;
+    let before = damage(&cluster);
     let plan = stdout(sandbox, "plan restore-keys -i 1.inv -e prefix=/app/ -e snapshot=good.db");
     let listed = [
         "+ /app/gone\n",
@@ -95,8 +96,10 @@ fn a_rollback_keeps_what_clients_wrote_after_the_run() {
 #[test]
 fn a_compaction_after_the_plan_fails_the_run_and_changes_nothing() {
     let cluster = plain_member("");
-    let (sandbox, before) = (&cluster.sandbox, damage(&cluster));
-    let (state, port) = (keys(&cluster), cluster.ports[0].0);
+    let sandbox = &cluster.sandbox;
+    let before = damage(&cluster);
+    let state = keys(&cluster);
+    let port = cluster.ports[0].0;
     let compact = format!("etcdctl --endpoints=127.0.0.1:{port} compact --physical {}", before + 1);
     let steps = format!(
         "step \"Compact\" on members {{ shell \"sh {}/compact\" changes nothing }}\n  step \"Save",
@@ -127,7 +130,8 @@ fn refuses_what_it_cannot_restore() {
     let before = damage(&cluster);
     etcdctl(&cluster, &["del", "/large/a"], b"");
     etcdctl(&cluster, &["compact", &before.to_string()], b"");
-    let (state, oldest) = (keys(&cluster), format!("its oldest one is {before}"));
+    let state = keys(&cluster);
+    let oldest = format!("its oldest one is {before}");
     for (more, message) in [
         ("prefix=/k8s/ -e snapshot=good.db", "runbook keys export --namespace"),
         ("prefix=/kms/ -e snapshot=good.db", "holds an object of Kubernetes"),
@@ -150,7 +154,8 @@ fn refuses_what_it_cannot_restore() {
 fn restores_the_cluster_to_a_revision_of_a_backup() {
     // An inventory's variable of this name is about something else.
     let cluster = plain_member("revision=2\n");
-    let (sandbox, before) = (&cluster.sandbox, damage(&cluster));
+    let sandbox = &cluster.sandbox;
+    let before = damage(&cluster);
     stdout(sandbox, "exec backup -i 1.inv --yes -q");
     let restore = "restore -i 1.inv -e leases=keep --override restore-over-live --reason test";
     assert!(!stdout(sandbox, &format!("plan {restore}")).contains("/revision="));
@@ -236,7 +241,8 @@ fn an_undo_is_refused_until_it_fits_into_the_quota() {
     let plan = stdout(sandbox, &format!("plan restore-keys -i 1.inv {EXACTLY}"));
     assert!(plan.contains("an undo is refused"), "{plan}");
     stdout(sandbox, &format!("{RESTORE} {EXACTLY}"));
-    let (restored, rollback) = (keys(&cluster), "rollback last -i 1.inv --yes");
+    let restored = keys(&cluster);
+    let rollback = "rollback last -i 1.inv --yes";
     run(sandbox, rollback).assert_stderr(3, &["of its quota of 16", "set-quota"]);
     assert_eq!(keys(&cluster), restored);
 

@@ -30,7 +30,8 @@ impl PausedRestore {
             cluster.sandbox.path().join("backup.db").to_str().unwrap(),
         ]);
         cluster.etcdctl(&["put", "key", "later"]);
-        let (dir, step) = (cluster.sandbox.path(), format!("step \"{step}\""));
+        let dir = cluster.sandbox.path();
+        let step = format!("step \"{step}\"");
         let wait = format!(
             "step \"Wait\" on members {{ shell \"test -e {}/go\" changes nothing }}\n{step}",
             dir.display()
@@ -105,7 +106,8 @@ fn replaces_a_changed_trial_before_the_next_step_that_matters() {
 #[test]
 fn stops_nothing_if_the_upload_has_changed() {
     let restore = PausedRestore::before("Stop etcd");
-    let (sandbox, pid) = (&restore.cluster.sandbox, restore.cluster.pid(1));
+    let sandbox = &restore.cluster.sandbox;
+    let pid = restore.cluster.pid(1);
     tamper(&restore.upload());
     let output = sandbox.runbook(&RESUME);
     assert!(

@@ -91,7 +91,8 @@ fn check(source: Source, (shape, template): (&str, &str), usage: &str) {
     sandbox.write("group_vars/all", variables.to_string().as_bytes());
     sandbox.write("templates/key.j2", b"{{ key }}");
     sandbox.write("stop", b"");
-    let (options, path) = (plant(&fixture, source, shape), install_fake_sudo(sandbox));
+    let options = plant(&fixture, source, shape);
+    let path = install_fake_sudo(sandbox);
     let inputs = sandbox.tree();
     let run = |code: i32, command: &str| {
         let words = Vec::from_iter(command.split(' ').chain(options.iter().map(String::as_str)));

@@ -70,7 +70,8 @@ fn settings_from_any_file_verb_survive_a_restore() {
 #[test]
 fn a_run_that_would_lose_settings_stops_or_says_so() {
     let cluster = cluster();
-    let (upload, before) = ("upload \"new.env\" to member.config", settings(&cluster));
+    let upload = "upload \"new.env\" to member.config";
+    let before = settings(&cluster);
 
     cluster.sandbox.write("new.env", &[before.as_bytes(), b"# caf\xe9\n"].concat());
     restore_after(&cluster, upload, &[]).assert_stderr(10, &["the plan can't read them"]);

@@ -36,7 +36,8 @@ impl StallingProxy {
 
 fn forward(mut client: TcpStream, port: u16, report: &Sender<Sender<()>>) -> io::Result<()> {
     let mut server = TcpStream::connect(("127.0.0.1", port))?;
-    let (mut from, mut to) = (server.try_clone()?, client.try_clone()?);
+    let mut from = server.try_clone()?;
+    let mut to = client.try_clone()?;
     spawn(move || io::copy(&mut from, &mut to).and_then(|_| to.shutdown(Shutdown::Both)));
     if io::copy(&mut (&client).take(BYTES_BEFORE_STALL), &mut server)? == BYTES_BEFORE_STALL {
         let (release, released) = channel();

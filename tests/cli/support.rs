@@ -274,7 +274,8 @@ impl Sandbox {
 
     /// A part of [`Self::tree`]. Each member's log has 128 MB, which most tests needn't read.
     pub fn tree_where(&self, is_wanted: impl Fn(&str) -> bool) -> BTreeMap<String, Vec<u8>> {
-        let (mut files, mut dirs) = (BTreeMap::new(), vec![self.path().to_owned()]);
+        let mut files = BTreeMap::new();
+        let mut dirs = vec![self.path().to_owned()];
         while let Some(dir) = dirs.pop() {
             for entry in fs::read_dir(dir).unwrap() {
                 let path = entry.unwrap().path();

@@ -24,7 +24,8 @@ fn status(cluster: &LocalCluster, more: &[&str]) -> Json {
 #[test]
 fn reads_through_raft_without_writing_and_names_a_paused_process() {
     let cluster = deployed("");
-    let (first, second) = (status(&cluster, &[]), status(&cluster, &[]));
+    let first = status(&cluster, &[]);
+    let second = status(&cluster, &[]);
     assert_eq!(first["members"][0]["read"]["result"], "answered");
     assert_eq!(first["not_checked"], serde_json::json!([]));
     assert_eq!(first["members"][0]["raftIndex"], second["members"][0]["raftIndex"]);

@@ -84,7 +84,8 @@ fn a_run_that_holds_the_lock_is_named() {
 fn write_cluster(cluster: &LocalCluster, file: &str, n: usize) {
     let (client, peer) = cluster.ports[n - 1];
     let dir = cluster.sandbox.path().join(format!("e{n}"));
-    let (host, dir) = (format!("m{client}"), dir.display());
+    let host = format!("m{client}");
+    let dir = dir.display();
     let text = format!(
         "[etcd]\n{host} etcd_client_port={client} etcd_peer_port={peer} etcd_data_dir={dir}/data etcd_config={dir}/etcd.conf etcd_pki_dir={dir}/pki
 [etcd:vars]\nansible_connection=local\netcd_address=127.0.0.1\netcd_service_manager=process\n"
@@ -175,7 +176,8 @@ fn a_lost_ca_is_replaced() {
 #[test]
 fn a_saved_plan_runs_in_another_checkout_after_an_election() {
     let cluster = LocalCluster::new(3, 3);
-    let (sandbox, dir) = (&cluster.sandbox, cluster.sandbox.path());
+    let sandbox = &cluster.sandbox;
+    let dir = cluster.sandbox.path();
     let text = fs::read_to_string(dir.join("3.inv")).unwrap();
     let text = text.replace("_dir=e", &format!("_dir={}/e", dir.display()));
     let text = text.replace("config=e", &format!("config={}/e", dir.display()));

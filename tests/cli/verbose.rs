@@ -49,8 +49,10 @@ fn each_level_shows_more() {
         assert_eq!(output.stdout, "");
         output.stderr
     };
-    let (none, one, two, three) =
-        (stderr_of(&[]), stderr_of(&["-v"]), stderr_of(&["-vv"]), stderr_of(&["-vvv"]));
+    let none = stderr_of(&[]);
+    let one = stderr_of(&["-v"]);
+    let two = stderr_of(&["-vv"]);
+    let three = stderr_of(&["-vvv"]);
     let results = "h1: changed    write ";
     for (text, is_shown) in [(&none, false), (&one, true), (&two, true), (&three, true)] {
         assert_eq!(text.contains(results), is_shown, "{text}");

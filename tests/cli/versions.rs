@@ -267,7 +267,8 @@ fn upgrades_that_would_do_damage_are_refused() {
         for (variables, to, code, messages) in state.refused {
             let variables = format!("etcd_install=archive\netcd_archive=archives\n{variables}");
             cluster.write_inventory("3.inv", &[1, 2, 3], &variables);
-            let (version, backup) = (format!("version={to}"), format!("to={to}.db"));
+            let version = format!("version={to}");
+            let backup = format!("to={to}.db");
             let up = ["exec", "upgrade", "-i", "3.inv", "--yes", "-e", &version];
             cluster.assert_refuses(*code, &[&up[..], &["-e", &backup]].concat(), messages);
         }
@@ -291,7 +292,8 @@ fn the_check_for_v2_data_gets_the_log_and_a_tool_that_has_it() {
     fill(&archives, &["3.5.36", "3.6.17"]);
     let up = ["exec", "upgrade", "-i", "3.inv", "--yes", "-e", "version=3.6.17"];
 
-    let (tool, kept) = (cluster.sandbox.path().join("e1/bin/etcdutl"), archives.join("kept"));
+    let tool = cluster.sandbox.path().join("e1/bin/etcdutl");
+    let kept = archives.join("kept");
     fs::rename(&tool, &kept).unwrap();
     let newer = archive("3.6.17").with_file_name("bin/etcdutl");
     std::os::unix::fs::symlink(newer, &tool).unwrap();

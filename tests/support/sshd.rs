@@ -221,7 +221,8 @@ async fn forward(client: tokio::net::TcpStream, server: tokio::net::TcpStream, s
     let (mut from_client, mut to_client) = client.into_split();
     let (mut from_server, mut to_server) = server.into_split();
     let mut both = JoinSet::new();
-    let (a, b) = (Arc::clone(&state), Arc::clone(&state));
+    let a = Arc::clone(&state);
+    let b = Arc::clone(&state);
     both.spawn(async move { copy(&mut from_client, &mut to_server, &a).await });
     both.spawn(async move { copy(&mut from_server, &mut to_client, &b).await });
     // When one direction ends, the other does too: dropping the set closes both sockets.

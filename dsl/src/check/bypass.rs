@@ -89,7 +89,8 @@ fn find_bypass(
     variables: &[(String, String)],
 ) -> Option<(&'static [&'static str], &'static str)> {
     invocations(program, variables).iter().find_map(|command| {
-        let (name, mut all) = (command.first()?.as_str(), BYPASSES.iter().copied());
+        let name = command.first()?.as_str();
+        let mut all = BYPASSES.iter().copied();
         let is_runner = RUNNERS.contains(&name);
         let mut quoted = command.iter().filter(|word| {
             is_runner && word.contains(char::is_whitespace) && word.len() < program.len()

@@ -31,7 +31,8 @@ pub(super) fn find_cycles(edges: &[Vec<usize>]) -> Vec<Cycle> {
         state[root] = VisitState::Open;
         let mut path = vec![(root, 0)];
         while let Some((node, next)) = path.last_mut() {
-            let (node, edge) = (*node, *next);
+            let node = *node;
+            let edge = *next;
             *next += 1;
             match edges[node].get(edge) {
                 None => {

@@ -67,7 +67,8 @@ impl<'a> Checker<'a> {
         let has_changes = steps.iter().flat_map(|step| &step.calls).any(changes_hosts);
         let is_single = self.site.has_single_member;
         let has_outage = Item::flatten(&runbook.body).iter().any(|item| is_outage(item, is_single));
-        let (program, mut around_run) = (self.program, Vec::new());
+        let program = self.program;
+        let mut around_run = Vec::new();
         for id in program.procedure_ids() {
             let (Some((_, procedure)), Some(signature)) =
                 (program.procedure(id), self.signatures.get(id).map(Rc::clone))
@@ -120,7 +121,8 @@ impl<'a> Checker<'a> {
         span: Span,
         runbook: &mut CheckedRunbook,
     ) -> Option<Hook> {
-        let (known, mut arguments) = (self.composition.names.clone(), Vec::new());
+        let known = self.composition.names.clone();
+        let mut arguments = Vec::new();
         for parameter in &signature.parameters {
             let name = self.adopt_hook_parameter(signature.name, parameter, runbook)?;
             arguments.push((
@@ -162,7 +164,8 @@ impl<'a> Checker<'a> {
         let TypedParameter { name, ty, may_be_empty, default } = parameter.clone();
         let ty = ty?;
         if ty != Type::Target {
-            let (doc, variable) = (format!("for the hook `{hook}`"), Some(name.value.clone()));
+            let doc = format!("for the hook `{hook}`");
+            let variable = Some(name.value.clone());
             return Some(self.adopt_parameter(
                 hook,
                 Parameter {

@@ -405,7 +405,8 @@ impl<'a> Checker<'a> {
             self.report_limit(span, format!("calls nest more than {MAX_DEPTH} deep"));
             return false;
         }
-        let (open, close) = (signature.block.open.span, signature.block.close.span);
+        let open = signature.block.open.span;
+        let close = signature.block.close.span;
         let bytes = close.end.saturating_sub(open.start);
         let left = (
             self.inlining.lines_left.checked_sub(signature.lines),

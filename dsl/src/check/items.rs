@@ -402,7 +402,8 @@ impl Checker<'_> {
             if !self.member_targets.contains(&target.name.value) {
                 continue;
             }
-            let (name, span) = (&target.name.value, target.name.span);
+            let name = &target.name.value;
+            let span = target.name.span;
             if let Some(even) = target.counts.iter().find(|n| **n % 2 == 0) {
                 self.problems.push(
                     Diagnostic::new(

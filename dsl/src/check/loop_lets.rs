@@ -75,7 +75,8 @@ impl Checker<'_> {
         if owns_bindings {
             self.scope.bindings = Some(Bindings::new());
         }
-        let (mut out, mut lets) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut lets = Vec::new();
         for line in lines {
             match line.value.as_let() {
                 Some((name, value)) => {
@@ -113,8 +114,8 @@ impl Checker<'_> {
             self.scope.host_lets.insert(name.value.clone(), used);
         }
         if let Some(bindings) = &mut self.scope.bindings {
-            let (mut value, mut substitution) =
-                (value.clone(), Substitution::new(bindings, MAX_PARTS));
+            let mut value = value.clone();
+            let mut substitution = Substitution::new(bindings, MAX_PARTS);
             substitution.expr(&mut value);
             let parts_left = substitution.parts_left;
             bindings.insert(name.value.clone(), value);

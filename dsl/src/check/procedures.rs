@@ -219,7 +219,8 @@ impl<'a> Checker<'a> {
         block: &Block<ast::Item>,
         in_outage: bool,
     ) -> (Vec<GuardUse>, Vec<Item>) {
-        let (mut requires, mut items) = (Vec::new(), Vec::new());
+        let mut requires = Vec::new();
+        let mut items = Vec::new();
         for line in &block.lines {
             match &line.value {
                 ast::Item::Require(require) => {

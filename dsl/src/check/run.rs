@@ -149,7 +149,8 @@ impl Checker<'_> {
 
     /// Why a file can't be run from here.
     fn obstacle(&self, file: usize, span: Span) -> Option<Diagnostic> {
-        let (callers, name) = (&self.composition.callers, &self.sources[file].name);
+        let callers = &self.composition.callers;
+        let name = &self.sources[file].name;
         if let Some(at) = callers.iter().position(|caller| *caller == file) {
             let path = cycle_path(callers[at + 1..].iter().map(|f| &self.sources[*f].name));
             return Some(Diagnostic::new(Code::ImportCycle, format!("`{name}` runs itself{path}"), span)

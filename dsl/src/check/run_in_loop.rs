@@ -64,7 +64,8 @@ impl Checker<'_> {
         for name in loops {
             let unique = format!("{name}#{}", self.composition.count);
             let node = |name: &str| Node::new(Expr::Name(name.to_owned()), argument.span);
-            let (written, renamed) = (node(name), node(&unique));
+            let written = node(name);
+            let renamed = node(&unique);
             let bindings = Bindings::from([(name.clone(), renamed.clone())]);
             let mut substitution = Substitution::new(&bindings, usize::MAX);
             substitution.expr(argument);

@@ -59,7 +59,8 @@ pub(super) fn unknown_calls(
     let compiled = get_compiled_template(template);
     let mut found = Vec::new();
     for code in compiled.blocks.values().chain([&compiled.instructions]) {
-        let (mut branch_end, mut has_macros) = (0, false);
+        let mut branch_end = 0;
+        let mut has_macros = false;
         for (at, instruction) in (0..).map_while(|at| Some((at, code.get(at)?))) {
             let (kind, name) = match *instruction {
                 Instruction::ApplyFilter(name, ..) => (Kind::Filter, name),

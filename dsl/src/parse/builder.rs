@@ -248,7 +248,10 @@ impl AstBuilder {
     }
 
     fn param<'i>(&mut self, parts: impl Iterator<Item = Pair<'i, Rule>>) -> Option<Param> {
-        let (mut name, mut ty, mut default, mut doc) = (None, None, None, None);
+        let mut name = None;
+        let mut ty = None;
+        let mut default = None;
+        let mut doc = None;
         for part in parts {
             match part.as_rule() {
                 Rule::name => name = Some(self.name(&part)),
@@ -303,7 +306,8 @@ impl AstBuilder {
     fn require(&mut self, pair: Pair<'_, Rule>) -> Option<Require> {
         let mut warn_only = false;
         let mut condition = None;
-        let (mut otherwise, mut override_names) = (Vec::new(), Vec::new());
+        let mut otherwise = Vec::new();
+        let mut override_names = Vec::new();
         for part in pair.into_inner() {
             match part.as_rule() {
                 Rule::kw_warn => warn_only = true,
@@ -318,7 +322,8 @@ impl AstBuilder {
 
     fn ensure(&mut self, pair: Pair<'_, Rule>) -> Option<Ensure> {
         let mut condition = None;
-        let (mut within, mut otherwise) = (Vec::new(), Vec::new());
+        let mut within = Vec::new();
+        let mut otherwise = Vec::new();
         for part in pair.into_inner() {
             match part.as_rule() {
                 Rule::condition => condition = Some(self.expr(part)),
@@ -333,7 +338,9 @@ impl AstBuilder {
     fn step<'i>(&mut self, mut parts: impl Iterator<Item = Pair<'i, Rule>>) -> Option<Step> {
         let head = parts.next()?;
         let head_span = self.span(&head);
-        let (mut title, mut on, mut options) = (None, None, Vec::new());
+        let mut title = None;
+        let mut on = None;
+        let mut options = Vec::new();
         for part in head.into_inner().filter(|p| !is_keyword(p.as_rule())) {
             let span = self.span(&part);
             match part.as_rule() {
@@ -386,7 +393,8 @@ impl AstBuilder {
     fn call(&mut self, pair: Pair<'_, Rule>) -> Option<Call> {
         let mut verb = None;
         let mut variables = Vec::new();
-        let (mut arguments, mut undo) = (Vec::new(), None);
+        let mut arguments = Vec::new();
+        let mut undo = None;
         for part in pair.into_inner() {
             match part.as_rule() {
                 Rule::verb => verb = Some(self.name(&part)),

@@ -109,7 +109,8 @@ fn without_quotes(expression: &str) -> String {
     let may_be_unset = ["key(", "setting("].iter().any(|name| expression.starts_with(name));
     let fallback = if may_be_unset && expression.ends_with(')') { " or \"unset\"" } else { "" };
 
-    let (mut lets, mut named) = (Vec::new(), String::new());
+    let mut lets = Vec::new();
+    let mut named = String::new();
     for (at, part) in format!("{expression}{fallback}").split('"').enumerate() {
         if at % 2 == 0 {
             named += part;

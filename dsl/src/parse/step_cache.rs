@@ -42,7 +42,9 @@ pub(super) struct Gap {
 impl StepCache {
     pub(super) fn parse(&mut self, text: &str) -> Parsed {
         let rows = self.unchanged_rows(text);
-        let (mut short, mut gaps, mut whole) = (String::new(), Vec::new(), 0);
+        let mut short = String::new();
+        let mut gaps = Vec::new();
+        let mut whole = 0;
         for row in &rows {
             short.extend([&text[whole..row.span.start], PLACEHOLDER]);
             whole = row.span.end;
@@ -69,7 +71,8 @@ impl StepCache {
     }
 
     fn unchanged_rows(&self, text: &str) -> Vec<Row> {
-        let (old, new) = (self.text.as_bytes(), text.as_bytes());
+        let old = self.text.as_bytes();
+        let new = text.as_bytes();
         let prefix = old.iter().zip(new).take_while(|(a, b)| a == b).count();
         let ends = old[prefix..].iter().rev().zip(new[prefix..].iter().rev());
         let suffix = ends.take_while(|(a, b)| a == b).count();

@@ -45,7 +45,10 @@ impl ParseLine for TestLine {
                 })
             }
             Rule::given_value => {
-                let (mut is_variable, mut name, mut value, mut hosts) = (false, None, None, None);
+                let mut is_variable = false;
+                let mut name = None;
+                let mut value = None;
+                let mut hosts = None;
                 for part in pair.into_inner() {
                     match part.as_rule() {
                         Rule::kw_var => is_variable = true,

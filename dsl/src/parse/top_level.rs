@@ -79,7 +79,9 @@ impl AstBuilder {
         &mut self,
         mut parts: impl Iterator<Item = Pair<'i, Rule>>,
     ) -> Option<Procedure> {
-        let (mut name, mut parameters, mut about) = (None, Vec::new(), None);
+        let mut name = None;
+        let mut parameters = Vec::new();
+        let mut about = None;
         let mut around = None;
         for part in parts.next()?.into_inner() {
             match part.as_rule() {

@@ -300,7 +300,8 @@ proptest! {
     #[runbook_test::needs(time)]
     #[test]
     fn any_value_arrives_in_generated_programs(program in programs()) {
-        let (places, ambiguous) = (places_in(&program), [Refusal::ESCAPED_QUOTE, Refusal::OPEN_QUOTE]);
+        let places = places_in(&program);
+        let ambiguous = [Refusal::ESCAPED_QUOTE, Refusal::OPEN_QUOTE];
         prop_assume!(!ambiguous.iter().any(|refusal| places.contains(&Err(*refusal))));
         // Shells have faults of their own with deeply nested text.
         prop_assume!(SHELLS.iter().all(|shell| run(shell, &program.replace(HOLE, WORD), "").is_some()));

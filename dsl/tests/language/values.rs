@@ -79,7 +79,8 @@ fn every_argument_takes_a_value_or_says_why_not() {
     let guards = GUARDS.iter().map(|e| (e.name, e.arguments, guard));
     let functions = FUNCTIONS.iter().map(|e| (e.name, e.arguments, function));
 
-    let (mut tried, mut failures) = (0, Vec::new());
+    let mut tried = 0;
+    let mut failures = Vec::new();
     for (name, arguments, line) in verbs.chain(guards).chain(functions) {
         // `gives` declares a name.
         for index in (0..arguments.len()).filter(|at| arguments[*at].name != "gives") {

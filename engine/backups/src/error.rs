@@ -130,7 +130,8 @@ impl BackupError {
     }
 
     pub(crate) fn unpack(path: &Path, error: io::Error) -> Self {
-        let (path, dir) = (path.to_owned(), temporary_dir());
+        let path = path.to_owned();
+        let dir = temporary_dir();
         Self::within(error, |source| Self::Unpack { path, dir, source })
     }
 

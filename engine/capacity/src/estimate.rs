@@ -26,7 +26,8 @@ impl SizeRange {
 
     fn map(self, f: impl Fn(f64) -> f64) -> SizeRange {
         // Pages fill up in steps, so larger values may pack better.
-        let (a, b) = (f(self.low), f(self.high));
+        let a = f(self.low);
+        let b = f(self.high);
         SizeRange { low: a.min(b), high: a.max(b) }
     }
 
@@ -88,7 +89,8 @@ pub fn estimate(workload: &Workload) -> Result<Estimate, WorkloadError> {
     let sum = |size: fn(&KindEstimate) -> SizeRange| {
         rows.iter().map(size).fold(SizeRange::default(), SizeRange::plus)
     };
-    let (live, history) = (sum(|r| r.live), sum(|r| r.history));
+    let live = sum(|r| r.live);
+    let history = sum(|r| r.history);
     let changes = rows.iter().any(|row| row.history_records > 0);
     let rewritten = if changes { REWRITTEN_BYTES } else { 0.0 };
     let database = sum(|r| r.database).plus(SizeRange::exact(rewritten));

@@ -166,7 +166,8 @@ impl Workload {
 
 fn kind_of_prefix(prefix: &PrefixUsage) -> ObjectKind {
     let mean = |bytes: u64, usage: &SpaceUsage| bytes as f64 / (usage.records.max(1)) as f64;
-    let (live, history) = (&prefix.live, &prefix.history);
+    let live = &prefix.live;
+    let history = &prefix.history;
     let with_keys = if live.records > 0 { live } else { history };
     ObjectKind {
         name: prefix.prefix.clone(),

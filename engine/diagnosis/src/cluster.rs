@@ -121,7 +121,8 @@ fn unique_data(view: &View) -> Vec<Finding> {
         return Vec::new();
     }
     let hosts = view.specs.keys().filter(|host| !view.is_in_step(host));
-    let (hosts, kept) = (hosts.cloned().collect(), Kept::Others);
+    let hosts = hosts.cloned().collect();
+    let kept = Kept::Others;
     let mut gaps = Stake { hosts, kept }.gaps(view);
     gaps.retain(|gap| gap.needs_consent && !gap.is_unknown());
     let finding = |gap: &Gap| {
@@ -305,7 +306,8 @@ fn other_peer_url(spec: &MemberSpec, view: &View) -> Option<Finding> {
     {
         return None;
     }
-    let (url, urls) = (spec.peer_url(), listed.peer_urls.join(","));
+    let url = spec.peer_url();
+    let urls = listed.peer_urls.join(",");
     let summary = format!("the cluster reaches it at {urls}, but it should be at {url}");
     // `member-update.etcdrb` restarts the member, which a cluster of one can't afford.
     let is_alone = view.quorum().voters == 1 && listed.has_default_peer_url();

@@ -33,7 +33,8 @@ pub fn databases_to_check(view: &View) -> Vec<&HostName> {
     if view.quorum().holds() || is_named {
         return Vec::new();
     }
-    let (mut stopped, mut is_large) = (Vec::new(), false);
+    let mut stopped = Vec::new();
+    let mut is_large = false;
     for host in view.specs.keys() {
         if view.cluster.status(host).is_some() || view.facts(host).is_none() {
             continue;

@@ -340,7 +340,8 @@ impl<'a> Situation<'a> {
         let mut out = Remedies::default();
         out.candidates.extend(self.certificates());
         let elsewhere = view.unqueried_voters().filter(|m| view.accepts_peers(m)).count();
-        let (hosts, kept) = (self.startable().into_iter().cloned().collect(), Kept::Elected);
+        let hosts = self.startable().into_iter().cloned().collect();
+        let kept = Kept::Elected;
         let outvoted = Stake { hosts, kept }.gaps(view);
         out.not_chosen.extend(outvoted.first().map(|gap| ("start.etcdrb".to_owned(), gap.risk())));
         let can_elect = self.can_elect(elsewhere)

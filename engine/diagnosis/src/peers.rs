@@ -111,7 +111,8 @@ fn listener(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let listed = listed_member(&spec.host, view).and_then(|member| member.peer_urls.first());
     let dialed =
         listed.map(String::as_str).or(settings.list("initial-advertise-peer-urls").next())?;
-    let (wanted, urls) = (EndpointUrl::parse(dialed)?, settings.get("listen-peer-urls")?);
+    let wanted = EndpointUrl::parse(dialed)?;
+    let urls = settings.get("listen-peer-urls")?;
     let own: Vec<_> = urls.split(',').map(EndpointUrl::parse).collect::<Option<_>>()?;
     // Any other address may be translated on the way.
     let (what, task) = if own.iter().all(EndpointUrl::is_loopback)
@@ -183,10 +184,8 @@ fn failed_dials(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let peer_of = |line: &LogLine| {
         let entry =
             json(&line.text).filter(|entry| entry["msg"] == "prober detected unhealthy status")?;
-        let (error, id) = (
-            entry["error"].as_str()?,
-            u64::from_str_radix(entry["remote-peer-id"].as_str()?, 16).ok()?,
-        );
+        let error = entry["error"].as_str()?;
+        let id = u64::from_str_radix(entry["remote-peer-id"].as_str()?, 16).ok()?;
         let has_id = |other: &&MemberSpec| {
             listed_member(&other.host, view)
                 .map(|member| member.id)

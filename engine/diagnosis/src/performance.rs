@@ -160,7 +160,8 @@ pub fn earlier_slow_writes(view: &View) -> Vec<String> {
 pub(crate) fn slow_disk(host: &HostName, view: &View) -> Option<Finding> {
     let [before, now] = both(host, view)?;
     let line = |what: &str, limit_s: f64, before: Durations, now: Durations| {
-        let (slow, count) = (now.slow - before.slow, now.count - before.count);
+        let slow = now.slow - before.slow;
+        let count = now.count - before.count;
         let mean_ms = (now.total_s - before.total_s) / count * 1000.0;
         (slow > 0.0 && count > 0.0).then(|| {
             format!("{slow} of its last {count} {what} took over {limit_s} s; the average is {mean_ms:.0} ms")
@@ -183,7 +184,8 @@ pub(crate) fn few_files(open: f64, max: f64) -> Option<Finding> {
 }
 
 fn low_memory(metrics: &Metrics, host: &HostName, view: &View) -> Option<Finding> {
-    let (used, all) = (metrics.memory_bytes?, view.facts(host)?.memory_bytes);
+    let used = metrics.memory_bytes?;
+    let all = view.facts(host)?.memory_bytes;
     let summary = format!("it uses {} of its host's {} of memory", bytes(used as u64), bytes(all));
     (all > 0 && used > all as f64 * thresholds::MEMORY).then(|| {
         Finding::new(Cause::LowMemory, summary)

@@ -142,7 +142,8 @@ fn explain_other_runbook(
         (None, Some(data)) => {
             // In case the backup can't be restored.
             out.choices.push(Vec::from_iter(from_copy(data, view).filter(|_| !data.is_blank())));
-            let (name, at) = (data.source, data.position());
+            let name = data.source;
+            let at = data.position();
             (
                 Job::RECOVER_MAJORITY,
                 format!("the newest data on a disk is older: {name} is at {at}"),

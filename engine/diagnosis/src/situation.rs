@@ -213,7 +213,8 @@ impl<'a> Situation<'a> {
     }
 
     fn state(&self, host: &HostName) -> MemberState {
-        let (view, probe) = (self.view, self.view.cluster.members.get(host));
+        let view = self.view;
+        let probe = self.view.cluster.members.get(host);
         if self.needs(host, Need::NewData) {
             MemberState::Lost
         } else if view.is_led(host) && !view.is_stalled(host) {

@@ -19,7 +19,8 @@ pub struct CertificateFiles {
 /// `server-client.crt`. Other tools often use one certificate for everything.
 pub fn client_certificates(settings: &Settings) -> Vec<CertificateFiles> {
     let pair = |cert, key| {
-        let (cert, key) = (settings.get(cert)?.to_owned(), settings.get(key)?.to_owned());
+        let cert = settings.get(cert)?.to_owned();
+        let key = settings.get(key)?.to_owned();
         Some(CertificateFiles { cert, key })
     };
     let server = pair("cert-file", "key-file");

@@ -50,10 +50,12 @@ pub struct EnvironmentVariable<'a> {
 
 /// All variables that an environment file sets, in order.
 pub fn variables(text: &str) -> impl Iterator<Item = EnvironmentVariable<'_>> {
-    let (mut at, mut line) = (0, 1);
+    let mut at = 0;
+    let mut line = 1;
     std::iter::from_fn(move || {
         while at < text.len() {
-            let (start, start_line) = (at, line);
+            let start = at;
+            let start_line = line;
             let rest = &text[start..];
             let first = rest.split(['\n', '\r']).next().unwrap_or(rest);
             let is_comment = first.trim_start().starts_with(['#', ';']);

@@ -174,7 +174,8 @@ mod tests {
     #[test]
     fn unsafe_versions_end_where_they_were_fixed() {
         for (last_unsafe, fixed) in [("3.5.5", "3.5.6"), ("3.6.4", "3.6.5"), ("3.7.3", "3.7.4")] {
-            let (last_unsafe, fixed) = (version(last_unsafe), version(fixed));
+            let last_unsafe = version(last_unsafe);
+            let fixed = version(fixed);
             let fault = unsafe_to_install(last_unsafe).unwrap();
             assert_eq!(fault.fixed_in(last_unsafe), Some(fixed));
             assert!(unsafe_to_install(fixed).is_none(), "{fixed}");

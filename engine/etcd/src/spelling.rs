@@ -12,7 +12,8 @@ const GATES: &str = "feature-gates";
 /// Other variables stay as they are.
 pub fn variables(settings: &[(String, String)], version: Version) -> Vec<(String, String)> {
     let mut out = Vec::new();
-    let (mut written, mut renamed) = (Vec::new(), Vec::new());
+    let mut written = Vec::new();
+    let mut renamed = Vec::new();
     for (variable, value) in settings {
         let Some(flag) = flag_of(variable) else {
             out.push((variable.clone(), value.clone()));

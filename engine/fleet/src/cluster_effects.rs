@@ -101,7 +101,8 @@ mod tests {
     use super::*;
 
     fn effects_of(changes: &[AuthChange]) -> (ClusterEffects, AuthState) {
-        let (mut effects, mut state) = (ClusterEffects::default(), AuthState::default());
+        let mut effects = ClusterEffects::default();
+        let mut state = AuthState::default();
         for change in changes {
             effects.add(Resource::Auth(change));
             state.apply(change);
@@ -111,7 +112,8 @@ mod tests {
 
     #[test]
     fn notices_each_change_of_users_that_was_taken_back() {
-        let (user, role) = ("app".to_owned(), "reader".to_owned());
+        let user = "app".to_owned();
+        let role = "reader".to_owned();
         let changes = [
             AuthChange::AddRole { role: role.clone() },
             AuthChange::AddUser { user: user.clone(), password: None },

@@ -258,7 +258,8 @@ impl HostEffects {
     /// A run edits the manifest of a stopped pod outside of the kubelet's directory.
     fn move_manifest(&mut self, manifest: &str, aside: &str, state: ServiceState) {
         let name = manifest.rsplit('/').next().unwrap_or_default();
-        let (mut from, mut to) = (format!("{aside}/{name}"), manifest.to_owned());
+        let mut from = format!("{aside}/{name}");
+        let mut to = manifest.to_owned();
         if state == ServiceState::Stopped {
             std::mem::swap(&mut from, &mut to);
         }
@@ -396,7 +397,8 @@ impl Lines {
     }
 
     fn patched(mut self, diff: &str) -> Self {
-        let (added, removed) = (marked(diff, '+'), marked(diff, '-'));
+        let added = marked(diff, '+');
+        let removed = marked(diff, '-');
         self.added.retain(|line| !removed.iter().any(|shown| stands_for(shown, line)));
         self.removed = &(&self.removed | &removed) - &added;
         self.added.extend(added.into_iter().filter(|line| !line.trim().is_empty()));

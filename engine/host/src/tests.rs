@@ -2,7 +2,8 @@
 #[test]
 fn reports_each_of_several_renamed_files() {
     let dir = tempfile::tempdir().unwrap();
-    let (aside, state) = (dir.path().join(".runbook-r1-h1.d"), dir.path().join("state"));
+    let aside = dir.path().join(".runbook-r1-h1.d");
+    let state = dir.path().join("state");
     std::fs::create_dir(&aside).unwrap();
     std::fs::create_dir_all(state.join("runs/r1")).unwrap();
     let mut script =
@@ -46,13 +47,15 @@ fn sends_only_what_has_changed_and_everything_without_cmp() {
         let output =
             std::process::Command::new("/bin/sh").args(["-c", &script]).current_dir(&dir).output();
         let output = output.unwrap().stdout;
-        let (mut rest, mut patched) = (output.as_slice(), old.clone());
+        let mut rest = output.as_slice();
+        let mut patched = old.clone();
         patched.resize(size, 0);
         while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
             let line = std::str::from_utf8(&rest[..end]).unwrap();
             rest = &rest[end + 1..];
             if let ["n", "changed", length, at] = line.split(' ').collect::<Vec<_>>()[..] {
-                let (length, at): (usize, usize) = (length.parse().unwrap(), at.parse().unwrap());
+                let length: usize = length.parse().unwrap();
+                let at: usize = at.parse().unwrap();
                 patched[at..at + length].copy_from_slice(&rest[..length]);
                 rest = &rest[length..];
             }

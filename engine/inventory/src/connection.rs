@@ -269,7 +269,8 @@ impl ConnectionReader<'_> {
         }
         // The variable isn't needed, so its errors don't count.
         let before = (self.vars.problems.len(), self.secrets.len());
-        let (found, value) = (self.vars.find(&self.names(names)), read(self, names));
+        let found = self.vars.find(&self.names(names));
+        let value = read(self, names);
         self.vars.problems.truncate(before.0);
         self.secrets.truncate(before.1);
         if let Some((name, var)) =
@@ -316,7 +317,8 @@ impl ConnectionReader<'_> {
 
     /// Only members may: steps run on the container's host, which no one expects of another host.
     fn names_container(&self) -> bool {
-        let (inventory, host) = (self.vars.inventory, self.vars.host);
+        let inventory = self.vars.inventory;
+        let host = self.vars.host;
         let found = VarReader::new(inventory, host).text(TRANSPORT);
         found.is_some_and(|found| ENGINES.contains(&found.text.as_str()))
             && inventory.hosts_of(MEMBER_GROUP).is_some_and(|members| members.contains(host))
@@ -350,11 +352,13 @@ impl ConnectionReader<'_> {
 
     /// None if the host isn't in the inventory.
     fn address(&mut self, transport: Transport) -> Option<String> {
-        let (mut names, purpose) = (self.names(ADDRESS), "as an address");
+        let mut names = self.names(ADDRESS);
+        let purpose = "as an address";
         if transport == Transport::Kubectl {
             names.insert(0, kubectl::POD);
         }
-        let (host, known_problems) = (self.vars.host, self.vars.problems.len());
+        let host = self.vars.host;
+        let known_problems = self.vars.problems.len();
         let location = self.vars.inventory.location_of(host)?;
         if let Some((name, var)) =
             self.vars.find(&names).filter(|(_, var)| var.secrecy == Secrecy::Vault)

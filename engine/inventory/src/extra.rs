@@ -108,7 +108,8 @@ impl Inventory {
             self.trace_secrets(self.hosts());
         }
         let reader = ExtraReader { inventory: self, parameters };
-        let (mut arguments, mut problems) = (Arguments::default(), Vec::new());
+        let mut arguments = Arguments::default();
+        let mut problems = Vec::new();
         let (unused, used): (Vec<_>, Vec<_>) =
             vars.iter().partition(|(name, var)| reader.is_for_other_tool(name, var));
         problems.extend(reader.unused_warning(&unused));
@@ -295,7 +296,8 @@ fn may_hold_secret(name: &str) -> bool {
 
 /// `a=1 b='x y' c={{ d }}`, with the quotes still around the values. None unless each word is a pair.
 fn pairs(text: &str) -> Option<Vec<(&str, &str)>> {
-    let (mut quote, mut braces) = (None, 0_usize);
+    let mut quote = None;
+    let mut braces = 0_usize;
     let words = text.split(|c: char| {
         match (quote, c) {
             (Some(open), c) if c == open => quote = None,

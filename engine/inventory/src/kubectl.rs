@@ -97,7 +97,8 @@ fn refuse(vars: &mut VarReader<'_>, names: Names) {
 /// Reports the variable if it is set. Its line isn't quoted, because it may hold a login.
 fn report(vars: &mut VarReader<'_>, names: Names, reason: &'static str) {
     if let Some((name, var)) = vars.find(names) {
-        let (name, purpose) = (name.to_owned(), "for kubectl");
+        let name = name.to_owned();
+        let purpose = "for kubectl";
         let place = Location::without_text(var.origin.location.to_string());
         vars.report(ProblemKind::Unsafe { name, purpose, reason }, &place);
     }

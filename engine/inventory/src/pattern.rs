@@ -56,7 +56,9 @@ impl Inventory {
             return Err(PatternError::Empty(printable(pattern)));
         }
         // Like Ansible: first all unions, then the intersections, then the exclusions.
-        let (mut unions, mut intersections, mut exclusions) = (Vec::new(), Vec::new(), Vec::new());
+        let mut unions = Vec::new();
+        let mut intersections = Vec::new();
+        let mut exclusions = Vec::new();
         for part in &parts {
             if let Some(part) = part.strip_prefix('&') {
                 intersections.push(part);

@@ -168,7 +168,8 @@ impl Inventory {
 
     /// How well a value without templates has to be hidden. Its hosts must have been traced.
     pub(crate) fn secrecy_by_use(&self, name: &str, value: &Json) -> Secrecy {
-        let (flow, mut secrecy) = (self.secret_flow(), Secrecy::Public);
+        let flow = self.secret_flow();
+        let mut secrecy = Secrecy::Public;
         if !flow.sources.is_empty() {
             walk(name, value, &mut |name, part| {
                 secrecy = secrecy.max(flow.secrecy_at(name, part.as_str()))

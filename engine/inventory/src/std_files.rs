@@ -123,10 +123,12 @@ impl StdFiles {
 
     /// Collects a program's output until it exits, up to the time limit.
     fn finish(&self, mut child: Child) -> Result<ScriptOutput, FileError> {
-        let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+        let stdout = child.stdout.take();
+        let stderr = child.stderr.take();
         let (sender, receiver) = std::sync::mpsc::channel();
         for (index, pipe) in [(0, stdout.map(boxed)), (1, stderr.map(boxed))] {
-            let (files, sender) = (self.clone(), sender.clone());
+            let files = self.clone();
+            let sender = sender.clone();
             // Detached: a grandchild that keeps the pipe open must not make us wait past the limit.
             std::thread::spawn(move || {
                 let bytes = pipe.map_or(Ok(Vec::new()), |p| files.read_to_limit(p));

@@ -134,7 +134,8 @@ impl Vaults {
         let vault = Vault::parse(text)?;
         let mut ids: Vec<&VaultId> = self.ids.iter().collect();
         ids.sort_by_key(|id| id.label != vault.label);
-        let (mut tried, mut unreadable) = (Vec::new(), None);
+        let mut tried = Vec::new();
+        let mut unreadable = None;
         for id in ids {
             match id.password.get_or_init(|| id.read(self.ask.as_ref())) {
                 Ok(password) => match vault.decrypt(password.expose_secret()) {
@@ -186,7 +187,9 @@ impl<'a> Vault<'a> {
             hex::decode(body.split_whitespace().collect::<String>()).map_err(|_| damaged())?;
         let mut parts = body.splitn(3, |byte| *byte == b'\n').map(hex::decode);
         let mut next = || parts.next().and_then(Result::ok).ok_or_else(damaged);
-        let (salt, mac, encrypted) = (next()?, next()?, next()?);
+        let salt = next()?;
+        let mac = next()?;
+        let encrypted = next()?;
         if encrypted.is_empty() || encrypted.len() % 16 != 0 {
             return Err(damaged());
         }

@@ -24,8 +24,10 @@ pub fn differences<E: From<ReadError>>(
     selection: &Selection,
     mut visit: impl FnMut(Difference) -> Result<(), E>,
 ) -> Result<(), E> {
-    let (mut old_keys, mut new_keys) = (before.live_keys(selection), after.live_keys(selection));
-    let (mut old, mut new) = (old_keys.next().transpose()?, new_keys.next().transpose()?);
+    let mut old_keys = before.live_keys(selection);
+    let mut new_keys = after.live_keys(selection);
+    let mut old = old_keys.next().transpose()?;
+    let mut new = new_keys.next().transpose()?;
     loop {
         let (order, key) = match (&old, &new) {
             (None, None) => return Ok(()),

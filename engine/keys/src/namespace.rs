@@ -46,7 +46,8 @@ impl Keyspace<'_> {
     /// # Errors
     /// If the snapshot doesn't have that revision.
     pub fn before_deletion(self, namespace: &str) -> Result<i64, NamespaceError> {
-        let (oldest, last) = (self.history.oldest_revision(), self.revision);
+        let oldest = self.history.oldest_revision();
+        let last = self.revision;
         let end = key_end(namespace);
         let mut events = Vec::new();
         self.history.for_each(last, |event| {
@@ -57,7 +58,8 @@ impl Keyspace<'_> {
                 events.push((event.revision, object));
             }
         })?;
-        let (mut began, mut was_deleted) = (None, false);
+        let mut began = None;
+        let mut was_deleted = false;
         for (revision, object) in &events {
             let object = object.clone().transpose()?;
             let is_deleted = object.is_none_or(|object| object.is_being_deleted());

@@ -65,7 +65,8 @@ pub fn largest(
     (grouping, measure): (Grouping, Measure),
     count: usize,
 ) -> Result<(Vec<Usage>, Usage), ReadError> {
-    let (mut open, mut closed) = (BTreeMap::<Vec<u8>, Usage>::new(), Vec::new());
+    let mut open = BTreeMap::<Vec<u8>, Usage>::new();
+    let mut closed = Vec::new();
     let mut total = Usage::default();
     let oldest = keyspace.history.oldest_revision();
     let keep_largest = |groups: &mut Vec<Usage>| {

@@ -135,12 +135,14 @@ fn time(raw: Raw<'_>, format: &str) -> Result<Value, Malformed> {
 fn duration(nanoseconds: i64) -> String {
     const MINUTE: u64 = 60_000_000_000;
     let decimal = |count: u64, digits: u32| {
-        let (scale, width) = (10_u64.pow(digits), digits as usize);
+        let scale = 10_u64.pow(digits);
+        let width = digits as usize;
         let text = format!("{}.{:0width$}", count / scale, count % scale);
         text.trim_end_matches('0').trim_end_matches('.').to_owned()
     };
     let count = nanoseconds.unsigned_abs();
-    let (minutes, seconds) = (count / MINUTE, decimal(count % MINUTE, 9));
+    let minutes = count / MINUTE;
+    let seconds = decimal(count % MINUTE, 9);
     let text = match count {
         1..1_000 => format!("{count}ns"),
         1_000..1_000_000 => format!("{}µs", decimal(count, 3)),

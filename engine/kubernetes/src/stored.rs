@@ -142,7 +142,8 @@ impl Decoder {
 
 fn decode_protobuf(envelope: Raw<'_>) -> Result<Object, DecodeError> {
     let head = envelope.field(1)?;
-    let (api_version, kind) = (head.field(1)?.text()?, head.field(2)?.text()?);
+    let api_version = head.field(1)?.text()?;
+    let kind = head.field(2)?.text()?;
     let Some(message) = TABLE.message_of(&api_version, &kind) else {
         return Err(DecodeError::UnknownKind { api_version, kind });
     };

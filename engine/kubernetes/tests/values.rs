@@ -60,7 +60,8 @@ proptest! {
     #[test]
     fn text_means_its_value_and_has_no_control_characters(value in json_value()) {
         let value = json!({"top": value});
-        let (yaml, json) = (to_yaml(&value), to_json(&value, true));
+        let yaml = to_yaml(&value);
+        let json = to_json(&value, true);
         prop_assert!(!yaml.chars().chain(json.chars()).any(|c| c.is_control() && c != '\n'));
         prop_assert_eq!(&serde_json::from_str::<Value>(&json).unwrap(), &value);
         prop_assert_eq!(runbook_inventory::parse_yaml(&yaml).unwrap(), value, "{}", yaml);

@@ -296,7 +296,8 @@ impl Completion<'_> {
 
     /// The procedures or guards of this file and of its imports.
     fn definitions(&mut self, kind: DeclarationKind) {
-        let (text, syntax) = (self.document.text.as_str(), self.document.syntax());
+        let text = self.document.text.as_str();
+        let syntax = self.document.syntax();
         self.definitions_in(kind, text, syntax);
         let loader = self.workspace.loader(self.document);
         for statement in &syntax.statements {

@@ -62,7 +62,8 @@ fn fix(document: &Document, analysis: &Analysis, diagnostic: &Diagnostic) -> Opt
 
 /// Inserts a line at the top of a statement's block.
 fn first_line(document: &Document, statement: &Statement, line: &str) -> Option<Edit> {
-    let (text, tokens) = (&document.text, &document.syntax().tokens);
+    let text = &document.text;
+    let tokens = &document.syntax().tokens;
     let [brace, next, ..] = tokens.get(statement.tokens.end..)? else {
         return None;
     };
@@ -80,7 +81,8 @@ fn first_line(document: &Document, statement: &Statement, line: &str) -> Option<
 
 /// Removes the lines of a statement, if it has no block and shares them with no other.
 fn removal(document: &Document, statement: &Statement) -> Option<Edit> {
-    let (text, syntax) = (&document.text, document.syntax());
+    let text = &document.text;
+    let syntax = document.syntax();
     let starts_line =
         |index: usize| syntax.tokens.get(index).is_none_or(|token| token.indent.is_some());
     let is_alone = starts_line(statement.tokens.start) && starts_line(statement.tokens.end);
@@ -93,7 +95,8 @@ fn protect_quorum(
     analysis: &Analysis,
     diagnostic: &Diagnostic,
 ) -> Option<Fix> {
-    let (text, syntax) = (&document.text, document.syntax());
+    let text = &document.text;
+    let syntax = document.syntax();
     let head = diagnostic.labels().get(1)?.span;
     let stop = analysis.stops.iter().find(|stop| stop.step == head)?;
     // In a procedure, the hosts may be an argument of its call.

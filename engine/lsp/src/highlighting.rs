@@ -43,7 +43,8 @@ pub fn highlight(document: &Document, bytes: &Range<usize>) -> Value {
 
 /// The tokens of all statements that touch these bytes, in order.
 fn colors(document: &Document, bytes: &Range<usize>) -> Vec<(Range<usize>, Color)> {
-    let (text, syntax) = (document.text.as_str(), document.syntax());
+    let text = document.text.as_str();
+    let syntax = document.syntax();
     let keywords: HashSet<&str> = KEYWORDS.iter().flat_map(KeywordEntry::words).collect();
     let is_wanted = |other: Range<usize>| other.start < bytes.end && other.end > bytes.start;
     let comments = syntax.comments.iter().filter(|comment| is_wanted(comment.bytes()));

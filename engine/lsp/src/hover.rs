@@ -59,7 +59,8 @@ fn describe_word(
     document: &Document,
     word: &Range<usize>,
 ) -> Option<String> {
-    let (text, syntax) = (document.text.as_str(), document.syntax());
+    let text = document.text.as_str();
+    let syntax = document.syntax();
     let in_path = |c| is_word_char(c) || c == '.';
     let before = text[..word.start].trim_end_matches(in_path);
     let after = text[word.end..].trim_start_matches(in_path);

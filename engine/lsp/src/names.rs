@@ -14,7 +14,8 @@ use crate::workspace::Workspace;
 
 /// Where the name at an offset is declared.
 pub fn declaration_at(analysis: &Analysis, document: &Document, offset: usize) -> Option<Span> {
-    let (text, syntax) = (&document.text, document.syntax());
+    let text = &document.text;
+    let syntax = document.syntax();
     let word = syntax.word_at(offset)?;
     let mut uses = analysis.names.uses.iter();
     if let Some(found) = uses.find(|u| u.span.source == 0 && u.span.bytes().contains(&word.start)) {

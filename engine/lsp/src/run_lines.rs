@@ -93,7 +93,8 @@ pub fn reference_at(
     document: &Document,
     offset: usize,
 ) -> Option<Reference> {
-    let (text, syntax) = (document.text.as_str(), document.syntax());
+    let text = document.text.as_str();
+    let syntax = document.syntax();
     let tokens = syntax.tokens_of(syntax.statement_at(offset)?);
     let is_later = &text[tokens.first()?.bytes()] == "then";
     let [keyword, path, rest @ ..] = &tokens[usize::from(is_later)..] else {

@@ -137,7 +137,8 @@ impl Syntax {
             else {
                 continue;
             };
-            let (keyword, source) = (&text[keyword.bytes()], self.head(statement));
+            let keyword = &text[keyword.bytes()];
+            let source = self.head(statement);
             let block = source.end..statement.bytes.end;
             let scope = match (keyword, statement.parent) {
                 ("param" | "target" | "let", Some(parent)) => {

@@ -112,7 +112,8 @@ pub fn generate(spec: &MonitoringSpec) -> Result<(Vec<MonitoringFile>, Vec<Note>
 pub fn generate_all(
     specs: &[MonitoringSpec],
 ) -> Result<(Vec<MonitoringFile>, Vec<Note>), MonitorError> {
-    let (mut clusters, mut notes) = (Vec::new(), Vec::new());
+    let mut clusters = Vec::new();
+    let mut notes = Vec::new();
     for spec in specs {
         clusters.extend(target::clusters(&spec.groups, &spec.inventory_flags, &mut notes)?);
     }

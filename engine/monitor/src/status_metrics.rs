@@ -218,7 +218,8 @@ impl StatusSamples {
             let _ = writeln!(out, "# HELP {NAME} {help}\n# TYPE {NAME} gauge");
         }
         for (cluster, is_examined) in &self.examined {
-            let (cluster, value) = (escape_label(cluster), u8::from(*is_examined));
+            let cluster = escape_label(cluster);
+            let value = u8::from(*is_examined);
             let _ = writeln!(out, "{NAME}{{cluster=\"{cluster}\"}} {value}");
         }
         out
@@ -356,7 +357,8 @@ impl<'a> ClusterExporter<'a> {
             facts.certificates.get(&spec.pki_file(&format!("{name}.crt")))
         };
         let leaf = |name| inspect(pem(name)?).ok();
-        let (server, peer) = (leaf("server"), leaf("peer"));
+        let server = leaf("server");
+        let peer = leaf("peer");
         let served = status.and_then(|s| s.certificate_not_after);
         // The file may hold several CAs; of two with the same name, use the one that expires last.
         let issuer = server.as_ref().or(peer.as_ref()).map(|leaf| &leaf.issuer);

@@ -88,7 +88,8 @@ fn is_within(name: &GeneralName<'_>, constraint: &GeneralName<'_>) -> Option<boo
             if name.split('.').any(str::is_empty) {
                 return None;
             }
-            let (name, domain) = (name.to_ascii_lowercase(), domain.to_ascii_lowercase());
+            let name = name.to_ascii_lowercase();
+            let domain = domain.to_ascii_lowercase();
             let prefix = name.strip_suffix(&domain);
             let is_open = domain.is_empty() || domain.starts_with('.');
             Some(prefix.is_some_and(|rest| is_open || rest.is_empty() || rest.ends_with('.')))

@@ -51,7 +51,8 @@ impl SigningKey {
         let public = PublicKey::of(certificate)?;
         let key =
             Self { kind: public.kind, public: public.bytes.to_vec(), secret: Arc::new(secret) };
-        let (scheme, message) = (key.schemes()[0], b"does this key match?");
+        let scheme = key.schemes()[0];
+        let message = b"does this key match?";
         let signature = key.sign_with(scheme, message)?;
         public.verifies(scheme, message, &signature).then_some(key)
     }

@@ -609,7 +609,8 @@ pub(crate) fn closest_match<'a>(
 
 /// Refuses a verb or a function, and says what to do instead.
 pub(crate) fn refuse<T>(why: impl Into<String>, help: impl Into<String>) -> PlanResult<T> {
-    let (why, help) = (why.into(), help.into());
+    let why = why.into();
+    let help = help.into();
     Err(PlanErrorKind::Verb { why, help }.into())
 }
 

@@ -143,7 +143,8 @@ fn hosts_with_exposed_etcd(
     plan: &Plan,
     view: &View,
 ) -> Vec<HostName> {
-    let (inventory, group) = (prepared.request.inventory, prepared.group());
+    let inventory = prepared.request.inventory;
+    let group = prepared.group();
     plan.hosts_with_concerned_etcd(view)
         .filter(|host| !inventory.clusters_on(host, group).is_empty())
         .cloned()

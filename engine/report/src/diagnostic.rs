@@ -25,7 +25,8 @@ pub fn render(diagnostic: &dyn Diagnostic, style: Style) -> String {
         .with_break_words(false)
         .with_word_separator(textwrap::WordSeparator::AsciiSpace)
         .with_word_splitter(textwrap::WordSplitter::NoHyphenation);
-    let (short, mut out) = (Shortened::new(diagnostic, None), String::new());
+    let short = Shortened::new(diagnostic, None);
+    let mut out = String::new();
     match handler.render_report(&mut out, &short) {
         Ok(()) => split_commands(&out),
         Err(_) => format!("{short}\n"),

@@ -386,7 +386,8 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
     }
 
     async fn change_auth(&self, change: &AuthChange) -> Result<bool, ChangeError> {
-        let (host, call) = (self.find_voter().await?.host, ApiCall::Auth(change));
+        let host = self.find_voter().await?.host;
+        let call = ApiCall::Auth(change);
         let failed = |error| ChangeError::new(call, error);
         let mut found = self.api.auth_state(host, change).await.map_err(failed)?;
         if !found.apply(change) {

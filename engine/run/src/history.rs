@@ -212,7 +212,8 @@ mod tests {
             ..RunSummary::default()
         };
         let hosts = hosts.iter().enumerate().map(|(at, runs)| {
-            let (files, unreadable) = (vec![runs.chars().map(line).collect()], 0);
+            let files = vec![runs.chars().map(line).collect()];
+            let unreadable = 0;
             let kept = KeptHistory { files, unreadable };
             (HostName::new(at.to_string()), Ok(kept))
         });

@@ -30,7 +30,8 @@ impl PendingInspection {
         for host in &hosts {
             if let Some(mut request) = test_request(view, host, &hosts) {
                 request.ignores_cache = ignores_cache;
-                let (world, host) = (world.clone(), host.clone());
+                let world = world.clone();
+                let host = host.clone();
                 tasks.spawn(async move {
                     let answers = world.test_member(&host, &request).await;
                     (host, answers)

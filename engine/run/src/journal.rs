@@ -196,7 +196,8 @@ impl Ledger for Journal {
     fn append(&mut self, events: &[Event], at_ms: i64) -> Result<(), JournalError> {
         let write_error = |source| JournalError::Write { path: self.path.clone(), source };
         let mut text = String::new();
-        let (mut seq, mut chain) = (self.seq, self.chain.clone());
+        let mut seq = self.seq;
+        let mut chain = self.chain.clone();
         for event in events.iter().filter(|e| e.is_durable()) {
             let line = JournalLine {
                 format: (seq == 0).then_some(Format::JOURNAL.newest),

@@ -244,7 +244,10 @@ impl<'a, A: KeyApi> KeyWriter<'a, A> {
             )
             .into());
         }
-        let (mut writes, mut left_alone, mut count, mut bytes) = (Vec::new(), Vec::new(), 0, 0);
+        let mut writes = Vec::new();
+        let mut left_alone = Vec::new();
+        let mut count = 0;
+        let mut bytes = 0;
         let mut indices = Vec::new();
         for (index, (planned, now)) in (self.done..).zip(batch.zip(&found)) {
             let decision = match &restore.put {
@@ -258,7 +261,8 @@ impl<'a, A: KeyApi> KeyWriter<'a, A> {
                     if bytes > MAX_BYTES && !writes.is_empty() {
                         break;
                     }
-                    let (key, expected) = (&planned.key, mod_revision(now.as_ref()));
+                    let key = &planned.key;
+                    let expected = mod_revision(now.as_ref());
                     indices.push(index);
                     writes.push(GuardedWrite { key, expected, value });
                 }

@@ -50,7 +50,8 @@ pub async fn observe<W: Observe + ?Sized>(
     let semaphore = Arc::new(Semaphore::new(forks.max(1)));
     let mut tasks = JoinSet::new();
     for (host, request) in host_requests(&**world, needs, specs) {
-        let (world, semaphore) = (world.clone(), semaphore.clone());
+        let world = world.clone();
+        let semaphore = semaphore.clone();
         tasks.spawn(async move {
             let _permit = semaphore.acquire_owned().await;
             let facts = world.probe(&host, &request).await;
@@ -58,7 +59,9 @@ pub async fn observe<W: Observe + ?Sized>(
         });
     }
     for (host, spec) in needs.members.clone() {
-        let (world, semaphore, query) = (world.clone(), semaphore.clone(), needs.query);
+        let world = world.clone();
+        let semaphore = semaphore.clone();
+        let query = needs.query;
         let is_sampled = needs.vitals.contains(&host);
         tasks.spawn(async move {
             let _permit = semaphore.acquire_owned().await;
@@ -240,7 +243,8 @@ async fn explain_silences<W: Observe + ?Sized>(
             view.explain_silence(&host, None);
             continue;
         };
-        let (world, forks) = (world.clone(), forks.clone());
+        let world = world.clone();
+        let forks = forks.clone();
         tasks.spawn(async move {
             let _permit = forks.acquire_owned().await;
             let answer = world.probe(&host, &request).await;

@@ -62,7 +62,8 @@ pub(crate) async fn read_positions<W: Observe + ?Sized>(world: &Arc<W>, view: &m
 pub(crate) async fn read_indexes<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View) {
     let mut tasks = JoinSet::new();
     for host in members_in_doubt(view) {
-        let (world, spec) = (world.clone(), view.specs[host].clone());
+        let world = world.clone();
+        let spec = view.specs[host].clone();
         tasks.spawn(async move {
             let stored = world.stored_data(&spec, DiskQuery::DatabaseHeader).await;
             (spec.host, stored)
@@ -101,7 +102,8 @@ async fn ask_again<'h, W: Observe + ?Sized>(
     let query = MemberQuery { timeout_ms: MEMBER_TIMEOUT_MS, ..MemberQuery::default() };
     let mut tasks = JoinSet::new();
     for spec in hosts.into_iter().filter_map(|host| view.specs.get(host)) {
-        let (world, spec) = (world.clone(), spec.clone());
+        let world = world.clone();
+        let spec = spec.clone();
         tasks.spawn(async move { (world.member(&spec, query).await, spec.host) });
     }
     let mut answers = BTreeMap::new();

@@ -100,7 +100,8 @@ async fn search_and_read_disks<W: Observe + ?Sized>(
     let mut unpacking = JoinSet::new();
     if needs.disks == DiskReading::All && !whole.is_empty() {
         for backup in &view.backups {
-            let (world, path) = (world.clone(), backup.path.clone());
+            let world = world.clone();
+            let path = backup.path.clone();
             unpacking.spawn(async move { world.snapshot_data(&path).await });
         }
     }
@@ -237,7 +238,8 @@ fn start_reading<W: Observe + ?Sized>(
 ) -> JoinSet<(HostName, Result<StoredData, String>)> {
     let mut tasks = JoinSet::new();
     for (host, query) in queries {
-        let (world, spec) = (world.clone(), disk_of(&host, view));
+        let world = world.clone();
+        let spec = disk_of(&host, view);
         tasks.spawn(async move { (host, world.stored_data(&spec, query).await) });
     }
     tasks
@@ -286,7 +288,8 @@ async fn read_directories<W: Observe + ?Sized>(
 ) {
     let mut tasks = JoinSet::new();
     for ((host, path), query) in queries {
-        let (world, spec) = (world.clone(), view.specs[&host].in_directory(&path));
+        let world = world.clone();
+        let spec = view.specs[&host].in_directory(&path);
         tasks.spawn(async move { ((host, path), world.stored_data(&spec, query).await) });
     }
     view.directories.extend(tasks.join_all().await);
@@ -326,7 +329,8 @@ async fn read_files<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View, needs:
     for backup in &mut view.backups {
         if needs.disks == DiskReading::All || may_rebuild && backup.size <= DiskReading::QUICK_BYTES
         {
-            let (database, size) = (world.snapshot_data(&backup.path).await, backup.size);
+            let database = world.snapshot_data(&backup.path).await;
+            let size = backup.size;
             backup.database = database.map(|found| StoredDatabase { size, ..found });
         }
     }
@@ -347,7 +351,8 @@ fn searches(view: &mut View) -> Vec<(SearchPlace, Search)> {
     }
     let serving = view.cluster.serving().filter(|_| !writes.is_empty());
     for spec in serving.filter_map(|(host, _)| view.specs.get(host)) {
-        let (writes, hashes) = (writes.iter().cloned().collect(), Vec::new());
+        let writes = writes.iter().cloned().collect();
+        let hashes = Vec::new();
         all.push((SearchPlace::Member(spec.clone()), Search { writes, hashes }));
     }
     all

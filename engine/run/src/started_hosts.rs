@@ -41,7 +41,9 @@ pub async fn started_hosts<W: World>(world: &Arc<W>, plan: &Plan, forks: usize) 
             empties_listed_member: false,
             journal: JournalUpdate::default(),
         };
-        let (world, semaphore, host) = (world.clone(), semaphore.clone(), host.clone());
+        let world = world.clone();
+        let semaphore = semaphore.clone();
+        let host = host.clone();
         tasks.spawn(async move {
             let _permit = semaphore.acquire_owned().await;
             let answer = world.receipt(&host, &order).await;

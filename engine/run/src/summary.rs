@@ -51,7 +51,8 @@ impl RunState {
             true => "at",
             false => "before",
         };
-        let (number, count) = (plan.shown_number(step.number), plan.shown_count());
+        let number = plan.shown_number(step.number);
+        let count = plan.shown_count();
         format!("{word} step {number} of {count} ({})", step.title)
     }
 }

@@ -129,10 +129,13 @@ impl Survey {
         cluster: &str,
         run: &str,
     ) -> Self {
-        let (cluster, run) = (cluster.to_owned(), run.to_owned());
+        let cluster = cluster.to_owned();
+        let run = run.to_owned();
         let mut tasks = JoinSet::new();
         for host in hosts {
-            let (world, cluster, run) = (world.clone(), cluster.clone(), run.clone());
+            let world = world.clone();
+            let cluster = cluster.clone();
+            let run = run.clone();
             tasks.spawn(async move {
                 let kept = world.kept_run(&host, &cluster, &run).await;
                 (host, kept)
@@ -221,7 +224,8 @@ pub async fn unfinished_run<W: Observe + ?Sized>(
         let last = last.find(|last| has_stopped_halfway(last))?;
         return stopped_run(world, &hosts, cluster.unwrap_or(&last.cluster), view).await;
     };
-    let (cluster, run) = (cluster.unwrap_or_default(), &lock.run);
+    let cluster = cluster.unwrap_or_default();
+    let run = &lock.run;
     let survey = Survey::take(world, hosts, cluster, run).await;
     let journal = survey.newest_sound(None);
     let hosts = survey.involved(journal.as_ref().and_then(|j| j.state.plan.as_deref()));

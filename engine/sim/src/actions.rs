@@ -35,7 +35,8 @@ pub(crate) async fn carry_out(
     order: &Order,
     earlier: &[Outcome],
 ) -> Outcome {
-    let (host, index) = (&order_context.host, earlier.len());
+    let host = &order_context.host;
+    let index = earlier.len();
     let Some(action) = order.actions.get(index) else {
         return Outcome::NotStarted;
     };

@@ -158,7 +158,8 @@ impl Model {
         let Some(data) = self.running_member(to) else {
             return;
         };
-        let (cluster, learner) = (data.cluster_id, data.is_learner());
+        let cluster = data.cluster_id;
+        let learner = data.is_learner();
         if !learner && self.has_quorum(cluster) {
             self.set_leader(cluster, to.clone());
             self.converge();

@@ -52,7 +52,8 @@ impl Model {
         if cost == 0 {
             return Ok(());
         }
-        let (id, full) = (data.member_id, data.size() + cost >= self.quota(through));
+        let id = data.member_id;
+        let full = data.size() + cost >= self.quota(through);
         let alarm = !data.alarms.is_empty();
         if full && !data.alarms.contains(&id) {
             self.commit(through, |data| data.alarms.insert(id))?;
@@ -70,7 +71,8 @@ impl Model {
             let Some(data) = self.running_member(&host) else {
                 continue;
             };
-            let (id, full) = (data.member_id, data.size() >= self.quota(&host));
+            let id = data.member_id;
+            let full = data.size() >= self.quota(&host);
             if full && data.alarms.is_empty() {
                 // This can only fail without quorum, but then there was no write either.
                 let _ = self.commit(&host, |data| data.alarms.insert(id));
@@ -85,7 +87,8 @@ impl Model {
     pub fn compact(&mut self, through: &HostName, revision: i64) -> Result<(), EtcdError> {
         self.responding_voter(through)?;
         let before = self.responding_member(through)?;
-        let (cluster, hash) = (before.cluster_id, before.store.hash_up_to(revision));
+        let cluster = before.cluster_id;
+        let hash = before.store.hash_up_to(revision);
         self.commit(through, |data| data.store.compact(revision))??;
         for host in self.connected(cluster) {
             if let Some(process) = self.process_of(&host) {

@@ -270,7 +270,8 @@ impl Model {
         }
         let keeps_learners = self.version_of(through) >= vec![3, 5, 31];
         let own = data.members.iter().find(|m| m.id == id);
-        let (key, learner) = ((data.cluster_id, id), own.is_some_and(|m| m.is_learner));
+        let key = (data.cluster_id, id);
+        let learner = own.is_some_and(|m| m.is_learner);
         if learner && !keeps_learners {
             self.voteless.insert(key);
         }

@@ -193,7 +193,8 @@ impl Model {
             if own.is_none_or(is_published) {
                 continue;
             }
-            let (name, urls) = (etcd.name.clone(), vec![etcd.client_url.clone()]);
+            let name = etcd.name.clone();
+            let urls = vec![etcd.client_url.clone()];
             let log = self.running_member_mut(leader);
             let mut own = log.into_iter().flat_map(|log| &mut log.members);
             if let Some(own) = own.find(|m| m.id == id) {

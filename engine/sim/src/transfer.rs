@@ -18,7 +18,8 @@ pub(crate) fn move_data_dir(host: &mut SimHost, from: &str, to: &str, aside: &st
     if data.member.iter().any(|member| member.store.bytes() > host.disk_free) {
         return Err("no space left on device".to_owned());
     }
-    let (mut name, mut number) = (aside.to_owned(), 1);
+    let mut name = aside.to_owned();
+    let mut number = 1;
     while host.data.contains_key(&name) {
         number += 1;
         name = format!("{aside}.{number}");

@@ -10,7 +10,8 @@ use crate::model::{File, SimHost};
 pub(crate) type Tree = (Vec<(String, File)>, Vec<(String, String)>);
 
 fn read(host: &SimHost, top: &str) -> Tree {
-    let (files, dirs) = (host.files.clone().into_iter(), host.dirs.clone().into_iter());
+    let files = host.files.clone().into_iter();
+    let dirs = host.dirs.clone().into_iter();
     (
         files.filter(|(path, _)| is_within(path, top)).collect(),
         dirs.filter(|(path, _)| is_within(path, top)).collect(),
@@ -47,7 +48,8 @@ pub(crate) fn change(
     top: &str,
     change: &TreeChange,
 ) -> ActionResult {
-    let (before, key) = (read(host, top), backup_key(order, top));
+    let before = read(host, top);
+    let key = backup_key(order, top);
     host.kept_trees.entry(key.clone()).or_insert_with(|| before.clone());
     match change {
         TreeChange::Remove | TreeChange::RemoveWithoutUndo => {

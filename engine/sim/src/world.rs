@@ -382,7 +382,8 @@ impl SimWorld {
 
     /// An order that is sent now, and when its run last checked the members.
     fn context_of(&self, host: &HostName, order: &Order) -> OrderContext {
-        let (now_ms, last_probe) = (self.elapsed_ms(), self.lock().last_probe);
+        let now_ms = self.elapsed_ms();
+        let last_probe = self.lock().last_probe;
         OrderContext {
             host: host.clone(),
             step: order.step,

@@ -58,7 +58,8 @@ fn measure(file: &Path) {
     let added = (peak_memory() - before) as f64 / 1024.0;
     let mut best = [f64::INFINITY; 4];
     for _ in 0..ROUNDS {
-        let (sum, verify) = (timed(&|| sum(file)), timed(&run_verify));
+        let sum = timed(&|| sum(file));
+        let verify = timed(&run_verify);
         let inspect = timed(&|| {
             inspect(file, &options).unwrap();
         });
@@ -97,12 +98,14 @@ fn compare(files: [&Path; 2]) {
         pair_keys(sides, b"runbook/", |[a, b]| shared += i64::from(a == b)).unwrap();
         assert_eq!(shared, revision - 1);
     };
-    let (mut verifying, mut comparing) = (f64::INFINITY, f64::INFINITY);
+    let mut verifying = f64::INFINITY;
+    let mut comparing = f64::INFINITY;
     for _ in 0..3 {
         verifying = verifying.min(timed(&run_verify).wall_clock);
         comparing = comparing.min(timed(&run_compare).wall_clock);
     }
-    let (factor, megabytes) = (comparing / verifying, peak_memory() * 1024 / 1_000_000);
+    let factor = comparing / verifying;
+    let megabytes = peak_memory() * 1024 / 1_000_000;
     println!(
         "verify both {verifying:.2} s, compare {comparing:.2} s: {factor:.2} times, in {megabytes} MB"
     );
@@ -110,7 +113,8 @@ fn compare(files: [&Path; 2]) {
 }
 
 fn timed(run: &dyn Fn()) -> Durations {
-    let (start, before) = (Instant::now(), processor_time());
+    let start = Instant::now();
+    let before = processor_time();
     run();
     Durations { wall_clock: start.elapsed().as_secs_f64(), processor: processor_time() - before }
 }

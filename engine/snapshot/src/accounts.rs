@@ -38,7 +38,8 @@ impl KeyHistory {
 
 impl Accounts {
     fn add_user(&mut self, name: &[u8], record: &[u8]) {
-        let (mut password, mut roles) = (0, 0);
+        let mut password = 0;
+        let mut roles = 0;
         let read = parse_message(record, |field| match field {
             Field::Chunk { number: 2, bytes } => password = crc32c_append(password, bytes),
             Field::Begin { number: 3 } => roles = crc32c_append(roles, b"\n"),

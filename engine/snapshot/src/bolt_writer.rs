@@ -43,7 +43,8 @@ impl<'a> Pages<'a> {
 
     /// Writes a page, with as many overflow pages as it needs. Returns its number.
     fn append(&mut self, flags: u16, elements: &[u8], data: &[u8]) -> io::Result<u64> {
-        let (id, size) = (self.count, HEADER + elements.len() + data.len());
+        let id = self.count;
+        let size = HEADER + elements.len() + data.len();
         let pages = size.div_ceil(PAGE_SIZE);
         let header = header(id, flags, elements.len() / ELEMENT, pages - 1);
         let padding = &[0; PAGE_SIZE][..pages * PAGE_SIZE - size];
@@ -174,7 +175,8 @@ impl Tree {
 }
 
 fn write_branch(pages: &mut Pages<'_>, mut children: Vec<Child>) -> io::Result<Child> {
-    let (mut elements, mut data) = (Vec::new(), Vec::new());
+    let mut elements = Vec::new();
+    let mut data = Vec::new();
     for (index, (key, page)) in children.iter().enumerate() {
         let distance = ELEMENT * (children.len() - index) + data.len();
         elements.extend([distance as u32, key.len() as u32].map(u32::to_le_bytes).concat());

@@ -165,7 +165,8 @@ fn find_newest_with(
     };
     let mut kept = KeptRecords::default();
     let first = find(KeyPartition::ALL, limit)?;
-    let (bits, bounds) = (first.partition.bits, first.bounds);
+    let bits = first.partition.bits;
+    let bounds = first.bounds;
     kept.add(first);
     for index in 1..1 << bits {
         // All partitions have about the same size, so these need no limit.

@@ -158,7 +158,8 @@ impl KeyHistory {
     /// # Errors
     /// If the file doesn't have it.
     pub fn find_revision(&self, wanted: Option<i64>) -> Result<i64, HistoryError> {
-        let (oldest, last) = (self.oldest_revision, self.revision);
+        let oldest = self.oldest_revision;
+        let last = self.revision;
         match wanted.unwrap_or(last) {
             revision if revision < 1 || revision > last => {
                 Err(HistoryError::NoSuchRevision { revision, oldest, last })
@@ -193,7 +194,8 @@ impl KeyHistory {
     /// If the file can't be read.
     pub fn check_hash(&self) -> Result<(), ReadError> {
         if has_trailer(self.size) {
-            let (end, mut stored) = (self.size - TRAILER_SIZE, Sha256Sum::default());
+            let end = self.size - TRAILER_SIZE;
+            let mut stored = Sha256Sum::default();
             self.source.read_exact_at(&mut stored, end)?;
             if digest(&*self.source, end, &[])?.1 != stored {
                 let _ = self.damage.set(unlocated(Damage::Trailer));

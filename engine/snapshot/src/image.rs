@@ -59,7 +59,8 @@ pub(crate) fn open<'a>(
         && has_trailer(size)
         && !streamed
     {
-        let (first, second) = (first.txid, second.txid);
+        let first = first.txid;
+        let second = second.txid;
         findings.add(Damage::MetaPair { first, second }, DamagePlace::default());
     }
     for (index, meta) in [(0, first), (1, second)] {

@@ -143,7 +143,8 @@ mod tests {
         // The short one has deleted its first key by then. Ten keys are ignored.
         let sides = [&short, &long].map(|history| KeysAt { history, revision: 251 });
         for capacity in [4, 50, 1000] {
-            let (mut same, mut only_long) = (0, 0);
+            let mut same = 0;
+            let mut only_long = 0;
             let count = |[a, b]: [Option<LiveKey>; 2]| {
                 same += usize::from(a == b);
                 only_long += usize::from(a.is_none());

@@ -89,7 +89,8 @@ impl<F: Fn(&[u8]) -> bool> KeyScan<'_, F> {
 
     fn walk(&mut self, first: &[u8]) -> Result<(), ReadError> {
         let mut keys: BTreeMap<Box<[u8]>, Totals> = BTreeMap::new();
-        let (mut used, mut end) = (0, None::<Box<[u8]>>);
+        let mut used = 0;
+        let mut end = None::<Box<[u8]>>;
         self.history.for_each(self.revision, |event| {
             let key = event.key;
             if key < first || end.as_deref().is_some_and(|end| key >= end) || !(self.is_wanted)(key)

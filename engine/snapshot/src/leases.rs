@@ -68,7 +68,9 @@ impl TreeVisitor for LeaseBucket {
         _: &mut Findings,
     ) -> io::Result<()> {
         let invalid = || io::Error::other("a lease is corrupt");
-        let (mut id, mut ttl, mut remaining) = (0, 0, 0);
+        let mut id = 0;
+        let mut ttl = 0;
+        let mut remaining = 0;
         let record = value.read_all(MAX_LEASE_SIZE)?.ok_or_else(invalid)?;
         parse_message(&record, |field| match field {
             Field::Varint { number: 1, value } => id = value.cast_signed(),

@@ -123,7 +123,8 @@ fn read_range(
     page_offset: u64,
 ) -> io::Result<()> {
     // Both are at most MAX_LOADED, which is about a megabyte.
-    let (from, to) = (from as usize, to as usize);
+    let from = from as usize;
+    let to = to as usize;
     head.resize(to, 0);
     if from < to {
         reader.read(&mut head[from..], page_offset + from as u64)?;
@@ -176,7 +177,8 @@ impl<'p> PageView<'p> {
     pub(crate) fn leaf_element(&self, index: u16, next: &mut u64) -> Option<LeafElement<'p>> {
         let start = element_start(index);
         let field = |at| u32_at(self.head, start as usize + at);
-        let (key, value) = (u64::from(field(8)?), u64::from(field(12)?));
+        let key = u64::from(field(8)?);
+        let value = u64::from(field(12)?);
         self.advance(start + u64::from(field(4)?), key + value, next)?;
         Some(LeafElement {
             flags: field(0)?,

@@ -115,7 +115,8 @@ impl<'s> RecordScanner<'s> {
 
     #[inline]
     fn feed(&mut self, chunk: &[u8]) -> Result<(), NotProtobuf> {
-        let (key, record) = (&mut self.key, &mut self.record);
+        let key = &mut self.key;
+        let record = &mut self.record;
         self.message.feed(chunk, &mut |field| match field {
             Field::Begin { number: 1 } => {
                 *key = self.seed.hasher();

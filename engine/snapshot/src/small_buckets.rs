@@ -317,7 +317,8 @@ impl SmallBuckets {
     }
 
     fn add_alarm(&mut self, key: &[u8]) -> Result<(), &'static str> {
-        let (mut member_id, mut kind) = (0, 0);
+        let mut member_id = 0;
+        let mut kind = 0;
         protobuf::parse_message(key, |field| match field {
             Field::Varint { number: 1, value } => member_id = value,
             Field::Varint { number: 2, value } => kind = value,

@@ -65,7 +65,8 @@ impl KeyHistory {
                 tail: Tail::default(),
             };
             self.walk(&mut reader)?;
-            let (mut tail, skipped) = (reader.tail, reader.skipped.into_inner());
+            let mut tail = reader.tail;
+            let skipped = reader.skipped.into_inner();
             let gap = skipped.as_deref().and_then(parse_revision_key);
             let since = gap.map_or(0, |key| key.revision.main);
             tail.writes = last_writes(tail.writes, since);
@@ -126,7 +127,8 @@ impl TreeVisitor for TailReader<'_> {
             let bytes = value.read_all(8)?;
             Ok(bytes.and_then(|bytes| Some(u64::from_be_bytes(*bytes.first_chunk()?))))
         };
-        let (tail, ignored) = (&mut self.tail, self.ignored);
+        let tail = &mut self.tail;
+        let ignored = self.ignored;
         if self.bucket == b"members" {
             let text = value.read_all(MEMBER_BYTES)?.unwrap_or_default();
             tail.members.extend(StoredMember::from_json(&text));

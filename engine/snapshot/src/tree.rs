@@ -161,7 +161,8 @@ impl<'a, V: TreeVisitor> TreeWalk<'a, V> {
             return Ok(());
         }
         let buffer = self.buffers.pop().unwrap_or_default();
-        let (reader, used) = (&mut self.reader, &mut self.used);
+        let reader = &mut self.reader;
+        let used = &mut self.used;
         let page = match Page::load(self.image, reader, used, subtree.page, buffer)? {
             Ok(page) => page,
             Err(damage) => {

@@ -271,7 +271,8 @@ impl WalReader {
 
 /// The integers in the fields 1 to 3, and the bytes in field 3.
 fn read_message(message: &[u8]) -> Option<([u64; 3], Vec<u8>)> {
-    let (mut integers, mut data) = ([0; 3], Vec::new());
+    let mut integers = [0; 3];
+    let mut data = Vec::new();
     let read = parse_message(message, |field| match field {
         Field::Varint { number: number @ 1..=3, value } => integers[number as usize - 1] = value,
         Field::Chunk { number: 3, bytes } => data.extend_from_slice(bytes),
@@ -300,7 +301,9 @@ mod tests {
             (ENTRY, with_bytes(integers(&[0, *term, *index]), 4, &put))
         };
         let start = [(CRC, Vec::new()), (METADATA, integers(&[11, 22]))];
-        let (mut bytes, mut ends, mut crc) = (Vec::new(), Vec::new(), 0);
+        let mut bytes = Vec::new();
+        let mut ends = Vec::new();
+        let mut crc = 0;
         for (kind, data) in start.into_iter().chain(entries.iter().map(entry)) {
             bytes.extend(frame(kind, crc, &data));
             crc = crc32c::crc32c_append(crc, &data);
@@ -400,7 +403,8 @@ mod tests {
             }
             Some(reader.finish().replay_version(None)?.to_string())
         };
-        let (in_v3, user) = (field(1300, &field(1, b"3.6.0")), field(1100, &field(4, b"hash")));
+        let in_v3 = field(1300, &field(1, b"3.6.0"));
+        let user = field(1100, &field(4, b"hash"));
         assert_eq!(version(&[&in_v2("3.0.0")]), None);
         assert_eq!(version(&[&in_v2("3.0.0"), &in_v2("3.4.0")]).unwrap(), "3.4");
         assert_eq!(version(&[&in_v2("3.4.0"), &user]).unwrap(), "3.5");

@@ -195,8 +195,10 @@ fn moved(original: &DiffOp, old_by: usize, new_by: usize) -> DiffOp {
 }
 
 fn op(tag: DiffTag, old: Range<usize>, new: Range<usize>) -> DiffOp {
-    let (old_index, old_len) = (old.start, old.len());
-    let (new_index, new_len) = (new.start, new.len());
+    let old_index = old.start;
+    let old_len = old.len();
+    let new_index = new.start;
+    let new_len = new.len();
     match tag {
         DiffTag::Equal => DiffOp::Equal { old_index, new_index, len: old_len },
         DiffTag::Delete => DiffOp::Delete { old_index, old_len, new_index },
@@ -258,7 +260,8 @@ mod tests {
     #[test]
     fn many_scattered_edits_keep_the_lines_between_them() {
         let edited = (0..20_000).map(|n| if n % 10 == 5 { n + 20_000 } else { n });
-        let (old, new) = (text(0..20_000), text(edited));
+        let old = text(0..20_000);
+        let new = text(edited);
         assert_eq!(check(&old, &new), 4000);
         assert_eq!(LineDiff::new(&old, &new).hunks().matches("@@ -").count(), 2000);
     }

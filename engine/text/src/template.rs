@@ -57,7 +57,9 @@ fn next_tag(rest: &mut &str) -> Option<String> {
     let start = rest.as_bytes().windows(2).position(|pair| matches!(pair, b"{{" | b"{%"))?;
     let end = if rest[start..].starts_with("{{") { "}}" } else { "%}" };
     let inside = &rest[start + 2..];
-    let (mut tag, mut quote, mut braces) = (String::new(), None, 0_usize);
+    let mut tag = String::new();
+    let mut quote = None;
+    let mut braces = 0_usize;
     let mut chars = inside.char_indices();
     *rest = "";
     while let Some((at, c)) = chars.next() {

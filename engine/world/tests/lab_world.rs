@@ -342,7 +342,8 @@ fn exec_as_root(command: &[&str]) -> Result<String, String> {
 /// Waits until `test` says yes for a path on the host. It asks from another thread: an order in the
 /// same task would stand still meanwhile, and miss its timeouts.
 async fn await_file(condition: &'static str, path: &str) {
-    let (path, began) = (path.to_owned(), Instant::now());
+    let path = path.to_owned();
+    let began = Instant::now();
     let waiting = tokio::task::spawn_blocking(move || {
         while exec_as_root(&["test", condition, &path]).is_err() {
             assert!(began.elapsed().as_secs() < 120, "`{path}` didn't appear");

@@ -9,7 +9,8 @@ use crate::support::PATH;
 #[test]
 fn refuses_options_that_select_nothing_or_contradict_each_other() {
     let fleet = LocalFleet::without_etcd(&["eu", "us"], "");
-    let (first, second) = (fleet.inventory(0), fleet.inventory(1));
+    let first = fleet.inventory(0);
+    let second = fleet.inventory(1);
     for (line, code, message) in [
         ("status --fleet inventroy/*", 10, "matches no inventory"),
         ("status --fleet inventory/* --cluster eu-*,ap-*", 10, "`--cluster ap-*` matches no"),

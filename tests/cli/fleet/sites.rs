@@ -24,9 +24,12 @@ impl Drop for Member {
 #[test]
 fn sites_with_the_same_cluster_id_are_both_backed_up() {
     let fleet = LocalFleet::prepare(&["eu", "us"], "etcd_scheme=http\n");
-    let (ports, url) = (&fleet.members.ports, |port| format!("http://127.0.0.1:{port}"));
+    let ports = &fleet.members.ports;
+    let url = |port| format!("http://127.0.0.1:{port}");
     let start = |at: usize| {
-        let (client, peer, advertised) = (url(ports[at].0), url(ports[at].1), url(ports[0].1));
+        let client = url(ports[at].0);
+        let peer = url(ports[at].1);
+        let advertised = url(ports[0].1);
         let flags = format!(
             "--name etcd1 --data-dir e{}/data --listen-client-urls {client} --advertise-client-urls {client} --listen-peer-urls {peer} --initial-advertise-peer-urls {advertised} --initial-cluster etcd1={advertised}",
             at + 1
@@ -45,7 +48,8 @@ fn sites_with_the_same_cluster_id_are_both_backed_up() {
         let answer: serde_json::Value = serde_json::from_slice(&answer.stdout).unwrap();
         (member, answer["header"]["cluster_id"].as_u64().unwrap())
     };
-    let (eu, us) = (start(0), start(1));
+    let eu = start(0);
+    let us = start(1);
     assert_eq!(eu.1, us.1);
     for words in [&["exec", "backup"][..], &["backups", "verify"], &["status"]] {
         fleet.all(words).assert_stderr(0, &[]);

@@ -59,7 +59,8 @@ fn a_profile_logs_in_or_is_refused_by_name() {
 #[test]
 fn requests_go_through_the_proxy() {
     let server = S3Server::start(&["lab"]);
-    let (sandbox, proxy) = (sandbox(&server), StrictProxy::before(&server));
+    let sandbox = sandbox(&server);
+    let proxy = StrictProxy::before(&server);
     for variable in ["AWS_PROXY_URL", "HTTP_PROXY"] {
         list(&sandbox, &[(variable, &proxy.url)]).assert_stderr(0, &[]);
         assert!(!proxy.requests().is_empty(), "{variable}");

@@ -25,7 +25,8 @@ const METRICS: [&str; 5] = ["status", "-i", "1.inv", "--format", "prometheus"];
 
 /// A cluster that reaches its bucket through the proxy.
 fn behind_proxy(server: &S3Server) -> (LocalCluster, StrictProxy) {
-    let (cluster, proxy) = (cluster(server), StrictProxy::before(server));
+    let cluster = cluster(server);
+    let proxy = StrictProxy::before(server);
     let own = format!("http://127.0.0.1:{}", server.port);
     edit(&cluster, ".aws/config", |text| text.replace(&own, &proxy.url));
     (cluster, proxy)

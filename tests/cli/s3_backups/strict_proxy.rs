@@ -72,10 +72,13 @@ impl StrictProxy {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let state = Arc::<Mutex<State>>::default();
-        let (shared, port, buckets) = (Arc::clone(&state), server.port, server.bucket(""));
+        let shared = Arc::clone(&state);
+        let port = server.port;
+        let buckets = server.bucket("");
         spawn(move || {
             for client in listener.incoming() {
-                let (state, buckets): (_, PathBuf) = (Arc::clone(&shared), buckets.clone());
+                let state = Arc::clone(&shared);
+                let buckets: PathBuf = buckets.clone();
                 spawn(move || serve(&client?, port, &buckets, &state));
             }
         });
@@ -138,7 +141,8 @@ fn serve(
         );
     }
     let mut server = TcpStream::connect(("127.0.0.1", port))?;
-    let (method, headers) = (&request.method, headers.join("\r\n"));
+    let method = &request.method;
+    let headers = headers.join("\r\n");
     let head = format!("{method} {target} HTTP/1.1\r\n{headers}\r\nConnection: close\r\n\r\n");
     server.write_all(&[head.as_bytes(), &body].concat())?;
     io::copy(&mut server, &mut client).map(drop)

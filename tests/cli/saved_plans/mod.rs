@@ -390,7 +390,8 @@ fn a_replacement_that_removes_first_is_stale() {
             |item: &PlanItem| matches!(item, PlanItem::Step(step) if step.title == title);
         items.iter().position(has_title).unwrap()
     };
-    let (moves, removes) = (place("Move its data away"), place("Remove it"));
+    let moves = place("Move its data away");
+    let removes = place("Remove it");
     items[moves..=removes].rotate_right(2);
     let steps = items.iter_mut().filter_map(|item| match item {
         PlanItem::Step(step) => Some(step),

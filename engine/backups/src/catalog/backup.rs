@@ -82,7 +82,8 @@ pub enum Doubt {
 
 impl Unusable {
     pub(crate) fn new(id: &str, why: String) -> Self {
-        let (id, doubt) = (id.to_owned(), None);
+        let id = id.to_owned();
+        let doubt = None;
         Self { id, why, doubt }
     }
 

@@ -146,7 +146,8 @@ impl Backups {
         let copy = snapshot
             .try_clone()
             .map_err(|error| BackupError::file("write", self.store.place(), error))?;
-        let (new, is_encrypted) = (manifest.clone(), !recipients.is_empty());
+        let new = manifest.clone();
+        let is_encrypted = !recipients.is_empty();
         let deciding = std::thread::spawn(move || record::decide(copy, &new, before, is_encrypted));
 
         let size = manifest.size;
@@ -256,7 +257,8 @@ impl Backups {
         let text = text.as_slice();
         let signature = key.map(|key| sign(key, &dir, text)).transpose()?;
         let link = ManifestLink::new(id, text);
-        let (name, signature_name) = (format!("{id}/{MANIFEST}"), format!("{id}/{SIGNATURE}"));
+        let name = format!("{id}/{MANIFEST}");
+        let signature_name = format!("{id}/{SIGNATURE}");
         let create = |name: &str, text: &[u8]| {
             self.store.create(name, &self.keys, |file| file.write_all(text))
         };

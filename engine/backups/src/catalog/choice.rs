@@ -28,7 +28,8 @@ pub struct Chosen {
 impl Chosen {
     /// Why it shouldn't be restored unless the operator names it.
     pub fn suspicion(&self) -> Option<String> {
-        let (earlier, own) = (self.fell_from.as_ref()?, &self.backup.manifest);
+        let earlier = self.fell_from.as_ref()?;
+        let own = &self.backup.manifest;
         if own.revision >= earlier.revision {
             return Some(format!(
                 "`{}` has another history than the earlier `{}`: the cluster has lost its data in between",
@@ -53,7 +54,8 @@ impl Backups {
     /// # Errors
     /// If there is none, or the store can't be used.
     pub fn choose(&self, wanted: &Wanted, now: Timestamp) -> Result<Chosen, BackupError> {
-        let (names, mut width) = (self.names()?, self.store().width());
+        let names = self.names()?;
+        let mut width = self.store().width();
         let fitting = names.fitting(wanted).count();
         loop {
             let listing = self.list_part(&names, Purpose::Choosing(wanted), width)?;
@@ -120,7 +122,8 @@ impl Backups {
             }
         }
         refuse_doubtful(&skipped).map_err(BackupError::Unusable)?;
-        let (which, store) = (wanted.to_string(), self.store().place().to_owned());
+        let which = wanted.to_string();
+        let store = self.store().place().to_owned();
         if skipped.is_empty() {
             return Err(BackupError::NotFound { which, store });
         }

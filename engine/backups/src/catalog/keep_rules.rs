@@ -112,7 +112,8 @@ impl KeepRules {
             let of_kind = manifests.filter(|m| m.is_safety_backup() == is_safety);
             of_kind.filter_map(|m| m.taken_at()).collect()
         };
-        let (safety, ordinary) = (times(true), times(false));
+        let safety = times(true);
+        let ordinary = times(false);
         let all = &safety | &ordinary;
         let mut kept = &self.select_times(&all) | &self.select_times(&ordinary);
         let newest = all.last().map_or(0, |time| time.as_second());

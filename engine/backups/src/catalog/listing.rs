@@ -163,8 +163,8 @@ impl Backups {
             ids.extend(fitting.iter().flat_map(|id| names.higher_before(id)));
             ids.extend(fitting);
         }
-        let (is_all, is_choosing) =
-            (ids.len() == names.all().len(), matches!(purpose, Purpose::Choosing(_)));
+        let is_all = ids.len() == names.all().len();
+        let is_choosing = matches!(purpose, Purpose::Choosing(_));
         let listing = match self.list_these(names, ids.clone(), is_choosing) {
             // Whose they are follows from one backup to the next, so none can be left out.
             Err(BackupError::OtherCluster { .. }) if !is_all => return self.list(),
@@ -187,7 +187,9 @@ impl Backups {
         ids: BTreeSet<&str>,
         with_records: bool,
     ) -> Result<Listing, BackupError> {
-        let (store, cluster, keys) = (self.store(), self.cluster(), self.keys());
+        let store = self.store();
+        let cluster = self.cluster();
+        let keys = self.keys();
         let mut listing = Listing::default();
         let signers = Signers::load(keys)?;
         let newest_first: Vec<&str> = ids.iter().rev().copied().collect();

@@ -244,7 +244,8 @@ impl Backups {
 fn minimal_subset<T: Clone>(mut items: Vec<T>, is_enough: impl Fn(&[T]) -> bool) -> Vec<T> {
     let mut width = items.len();
     loop {
-        let (before, mut at) = (items.len(), 0);
+        let before = items.len();
+        let mut at = 0;
         while at < items.len() {
             let end = items.len().min(at + width);
             let rest = [&items[..at], &items[end..]].concat();

@@ -26,7 +26,8 @@ impl RunBackup {
     }
 
     pub fn path(&self) -> PathBuf {
-        let (store, run) = (self.store.place(), self.run.as_str());
+        let store = self.store.place();
+        let run = self.run.as_str();
         PendingBackup { store, run }.path()
     }
 

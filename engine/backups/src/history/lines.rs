@@ -147,7 +147,8 @@ impl<'a> Line<'a> {
     }
 
     pub fn is_in_place_of(&self, earlier: &Line<'_>) -> bool {
-        let (first, last) = (self.first(), earlier.last());
+        let first = self.first();
+        let last = earlier.last();
         shares(&first.hosts, &last.hosts) && last.is_of_inventory(first.inventory.as_deref())
     }
 }

@@ -166,7 +166,8 @@ impl History {
 
     /// A loss holds for all later backups, until a run restores the cluster.
     fn find_losses(&mut self, timelines: &[Timeline<'_>]) {
-        let (mut lost, mut before) = (BTreeSet::new(), None::<&Backup>);
+        let mut lost = BTreeSet::new();
+        let mut before = None::<&Backup>;
         for timeline in timelines.iter().rev() {
             let first = &timeline.first().manifest;
             if before.is_some_and(|before| first.is_restored_since(&before.manifest)) {

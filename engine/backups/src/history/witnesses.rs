@@ -68,14 +68,13 @@ impl Witnesses {
         earlier: Option<&Self>,
         is_encrypted: bool,
     ) -> Result<(Self, Continuity), ReadError> {
-        let (mut newest, mut check) = (Newest::default(), earlier.map(Check::new));
+        let mut newest = Newest::default();
+        let mut check = earlier.map(Check::new);
         history.for_each(history.revision(), |KeyEvent { key, revision, put, .. }| {
             if !key.starts_with(PROBE_PREFIX.as_bytes()) {
                 let hash = Sha256::digest(key);
-                let (key, record) = (
-                    u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]),
-                    Record { revision, put },
-                );
+                let key = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]);
+                let record = Record { revision, put };
                 newest.add(key, record);
                 check.iter_mut().for_each(|check| check.add(key, record));
             }
@@ -187,14 +186,17 @@ impl<'a> Check<'a> {
 
     /// An old key proves little: a disk that was reset to an image has it, too.
     fn result(&self, later: &Witnesses, history: &KeyHistory) -> Result<Continuity, ReadError> {
-        let (earlier, compacted) = (self.earlier, history.oldest_revision());
+        let earlier = self.earlier;
+        let compacted = history.oldest_revision();
         if later.revision < earlier.revision {
             return Ok(Continuity::Broken);
         }
         let newest =
             |of: fn(&Witness) -> i64| earlier.keys.iter().map(|(_, witness)| of(witness)).max();
-        let (last_write, last_creation) = (newest(|w| w.modified), newest(|w| w.created));
-        let (mut is_shown, mut is_suspect) = (earlier.keys.is_empty(), false);
+        let last_write = newest(|w| w.modified);
+        let last_creation = newest(|w| w.created);
+        let mut is_shown = earlier.keys.is_empty();
+        let mut is_suspect = false;
         for (key, witness) in &earlier.keys {
             let found = self.found.get(key);
             let put = found.and_then(|record| record.put);

@@ -36,7 +36,8 @@ impl<R: Read> Read for Limited<'_, R> {
 }
 
 pub(super) fn read_tar(stream: impl Read, visit: &mut Visitor<'_>) -> io::Result<()> {
-    let (left, why) = (&Cell::new(MAX_HEADER_SIZE), "a header is larger than 1 MiB");
+    let left = &Cell::new(MAX_HEADER_SIZE);
+    let why = "a header is larger than 1 MiB";
     let mut archive = tar::Archive::new(Limited { stream, left, why });
     for entry in archive.entries()? {
         let mut entry = entry?;

@@ -26,7 +26,8 @@ pub fn read_start(tree: &Arc<dyn FileTree>, file: &TreeFile) -> FileContent {
     };
     match Kind::from_head(&head) {
         Kind::Database => {
-            let (tree, blocks) = (Arc::clone(tree), Mutex::new([(0, head)].into()));
+            let tree = Arc::clone(tree);
+            let blocks = Mutex::new([(0, head)].into());
             let history = KeyHistory::of_source(LazyFile { tree, file: file.clone(), blocks });
             describe(&file.path, history, file.size, None)
         }

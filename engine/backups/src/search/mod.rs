@@ -121,8 +121,10 @@ impl<'a> Search<'a> {
 
     /// `exists` says that the path is known to be a directory or an archive.
     fn finish(self, exists: bool) -> Result<PlainSnapshot, BackupError> {
-        let (path, (files, examples)) = (self.wanted.to_owned(), self.others);
-        let (mut candidates, unread) = (self.candidates, self.unread);
+        let path = self.wanted.to_owned();
+        let (files, examples) = self.others;
+        let mut candidates = self.candidates;
+        let unread = self.unread;
         candidates.sort_by_cached_key(|c| Reverse((c.modified.clone(), c.revision.clone().ok())));
         let is_newer = |modified: &String| candidates.iter().all(|one| one.modified < *modified);
         let sealed = self
@@ -145,7 +147,8 @@ impl<'a> Search<'a> {
     }
 
     fn visit_file(&mut self, tree: &Arc<dyn FileTree>, file: &TreeFile) -> Result<(), BackupError> {
-        let (path, modified) = (&file.path, &time(file.modified_s));
+        let path = &file.path;
+        let modified = &time(file.modified_s);
         let failed = |error| BackupError::source(path, error);
         let head = tree.block(path, 0).map_err(failed)?;
         self.stored_size = file.size;
@@ -160,8 +163,9 @@ impl<'a> Search<'a> {
                 self.visit(path, modified, Content::decode(stored, path, self.keys)?, 0)
             }
             Kind::Database if path.starts_with(self.wanted) => {
-                let (tree, file, blocks) =
-                    (Arc::clone(tree), file.clone(), Mutex::new([(0, head)].into()));
+                let tree = Arc::clone(tree);
+                let file = file.clone();
+                let blocks = Mutex::new([(0, head)].into());
                 let history = KeyHistory::of_source(LazyFile { tree, file, blocks });
                 self.add(path, modified, revision(&history), None);
                 Ok(())
@@ -179,7 +183,8 @@ impl<'a> Search<'a> {
         content: Content<'_>,
         depth: usize,
     ) -> Result<(), BackupError> {
-        let (left, why) = (&*Rc::clone(&self.bytes_left), "it unpacks to more than 256 GiB");
+        let left = &*Rc::clone(&self.bytes_left);
+        let why = "it unpacks to more than 256 GiB";
         let content = content.map(|stream| Limited { stream, left, why });
         match content.kind {
             Kind::Tar => self.visit_archive(path, depth, |visit| read_tar(content.stream, visit)),
@@ -243,7 +248,8 @@ impl<'a> Search<'a> {
         }
         self.archived_files += 1;
         if self.archived_files > MAX_ARCHIVED_FILES {
-            let (path, limit) = (self.wanted.to_owned(), MAX_ARCHIVED_FILES);
+            let path = self.wanted.to_owned();
+            let limit = MAX_ARCHIVED_FILES;
             return Err(SearchError::TooManyFiles { path, limit }.into());
         }
         file.content
@@ -261,7 +267,8 @@ impl<'a> Search<'a> {
         read: Option<Result<PlainSnapshot, BackupError>>,
     ) {
         self.only = read.filter(|_| self.candidates.is_empty());
-        let (path, modified) = (path.to_owned(), modified.to_owned());
+        let path = path.to_owned();
+        let modified = modified.to_owned();
         self.candidates.push(Candidate { path, modified, revision });
     }
 

@@ -42,7 +42,8 @@ pub(crate) struct LocalTree;
 impl FileTree for LocalTree {
     fn list(&self, path: &Path) -> io::Result<Vec<TreeFile>> {
         let start = path.ancestors().find(|part| part.is_file()).unwrap_or(path);
-        let (mut files, mut pending) = (Vec::new(), vec![start.to_owned()]);
+        let mut files = Vec::new();
+        let mut pending = vec![start.to_owned()];
         while let Some(path) = pending.pop().filter(|_| files.len() <= MAX_TREE_FILES) {
             let found = path.metadata()?;
             if let Ok(entries) = path.read_dir() {

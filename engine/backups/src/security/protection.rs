@@ -40,7 +40,8 @@ impl Backups {
     pub(crate) fn check_protection(&self, listing: &Listing) -> Result<(), BackupError> {
         let keys = self.keys();
         if let Some((vault, last)) = &keys.unread.store {
-            let (last, next) = (last.display(), self.store().place().display());
+            let last = last.display();
+            let next = self.store().place().display();
             return refuse(
                 "backup_store",
                 vault,

@@ -107,7 +107,8 @@ impl Signer {
             after: None,
             before: None,
         };
-        let (mut may_sign, mut seen) = (true, BTreeSet::new());
+        let mut may_sign = true;
+        let mut seen = BTreeSet::new();
         while !options.is_empty() {
             let option;
             (option, options) = split_unquoted(options, |c| c == ',');

@@ -205,7 +205,8 @@ impl<'a> Content<'a> {
         let mut stream: Box<dyn Read + 'a> = Box::new(stored);
         for _ in 0..=MAX_LAYERS {
             let head = read_head(&mut stream).map_err(failed)?;
-            let (kind, declared) = (Kind::from_head(&head), declared_size(&head).unwrap_or(0));
+            let kind = Kind::from_head(&head);
+            let declared = declared_size(&head).unwrap_or(0);
             stream = Box::new(io::Cursor::new(head).chain(stream));
             let Kind::Wrapped(layer) = kind else {
                 return Ok(Self { kind, stream, declared });

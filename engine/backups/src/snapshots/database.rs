@@ -125,7 +125,8 @@ fn find_writes(history: &KeyHistory, writes: &[Write]) -> Option<BTreeMap<Write,
 pub fn leases_in_file(file: std::fs::File) -> Option<Leases> {
     let history = KeyHistory::of_source(file).ok()?;
     let all = history.leases().ok()?.into_iter().map(|(id, lease)| {
-        let (seconds, keys) = (lease.seconds, lease.keys.into_iter().collect());
+        let seconds = lease.seconds;
+        let keys = lease.keys.into_iter().collect();
         (id, StoredLease { seconds, keys })
     });
     history.damage().is_none().then(|| all.collect())

@@ -107,7 +107,8 @@ impl AwsProfile {
         // The indentation of a key without a value, such as `s3 =`. Deeper lines belong to that key.
         let mut block = None;
         for (index, whole) in text.lines().enumerate() {
-            let (line, indent) = (whole.trim(), whole.len() - whole.trim_start().len());
+            let line = whole.trim();
+            let indent = whole.len() - whole.trim_start().len();
             if line.is_empty()
                 || line.starts_with(['#', ';'])
                 || block.is_some_and(|outer| indent > outer)

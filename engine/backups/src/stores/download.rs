@@ -35,7 +35,8 @@ impl Download {
     }
 
     fn now(url: &Path) -> Result<Self, BackupError> {
-        let ((object, size), mut copy) = (open_object(url)?, TemporaryFile::create()?);
+        let (object, size) = open_object(url)?;
+        let mut copy = TemporaryFile::create()?;
         copy.check_room(size)?;
         let mut object = Activity::start("downloading the backup", size).watch(object);
         let mut writer = HashingWriter::new(copy.file());

@@ -110,8 +110,10 @@ fn expected_mounts(root: &Path) -> Vec<ExpectedMount> {
 
 fn from_fstab(line: &str, source: &Path) -> Option<ExpectedMount> {
     let mut fields = line.split_whitespace();
-    let (device, point) = (fields.next()?, fields.next()?);
-    let (kind, options) = (fields.next(), fields.next().unwrap_or_default());
+    let device = fields.next()?;
+    let point = fields.next()?;
+    let kind = fields.next();
+    let options = fields.next().unwrap_or_default();
     let has = |name| options.split(',').any(|option| option == name);
     // Nobody expects a backup to stay in memory.
     if device.starts_with('#') || !point.starts_with('/') || kind == Some("tmpfs") {

@@ -58,7 +58,8 @@ impl Upload {
                 if self.is_conditional {
                     self.create(self.claim(), "\n".into())?;
                 }
-                let (client, key) = (Arc::clone(&self.client), self.key.clone());
+                let client = Arc::clone(&self.client);
+                let key = self.key.clone();
                 let started = wait(async move { client.put_multipart(&key).await });
                 self.check(started?)?
             }

@@ -135,10 +135,12 @@ fn lists_only_complete_backups_after_a_crash() {
     };
     let backups = store();
     let content = random(40_000_000);
-    let (mut saved, mut failed) = (BTreeSet::new(), 0);
+    let mut saved = BTreeSet::new();
+    let mut failed = 0;
     for round in 0..8 {
         let uploading = {
-            let (backups, content) = (backups.clone(), content.clone());
+            let backups = backups.clone();
+            let content = content.clone();
             std::thread::spawn(move || add_content(&backups, TIME, round, &content))
         };
         std::thread::sleep(Duration::from_millis(40 * round.unsigned_abs()));

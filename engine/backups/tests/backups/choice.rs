@@ -49,7 +49,8 @@ fn open(dir: &Path, text: &str) -> Backups {
 /// Like [`open`], with a cluster `id`, a revision `rev`, a timeline `line`, and the number of the
 /// backup that the cluster was restored `from`. Backups are numbered from 1, a minute apart.
 fn store<'a>(described: impl IntoIterator<Item = &'a str>) -> TempDir {
-    let (dir, scratch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let scratch = tempfile::tempdir().unwrap();
     let mut file = tempfile::tempfile().unwrap();
     file.write_all(CONTENT).unwrap();
     let blank = Manifest {
@@ -229,7 +230,8 @@ fn listing(revisions: &str) -> (TempDir, Listing) {
 /// Revisions, with `*` if it can be restored as the latest, and `.` if it only ends a timeline.
 fn revisions(known: &[KnownBackup]) -> String {
     let text = |b: &KnownBackup| {
-        let (latest, end) = ("*".repeat(b.is_latest.into()), ".".repeat(b.ends_timeline.into()));
+        let latest = "*".repeat(b.is_latest.into());
+        let end = ".".repeat(b.ends_timeline.into());
         format!("{}{latest}{end}", b.revision)
     };
     known.iter().map(text).collect::<Vec<_>>().join(" ")
@@ -245,7 +247,8 @@ fn a_recovery_considers_the_latest_backup_and_the_one_it_fell_from() {
         ("rev=9; rev=5 id=c2 from=1", "5*", "5* 9."),
         ("rev=3 line=a; rev=4 line=a; rev=5 line=b; rev=6 line=c", "6*", "6* 5. 4."),
     ] {
-        let ((_dir, listing), keys) = (listing(described), BackupKeys::default());
+        let (_dir, listing) = listing(described);
+        let keys = BackupKeys::default();
         let found = listing.clone().into_compared(&keys, |_| true);
         assert_eq!(revisions(&found), compared, "{described}");
         assert_eq!(revisions(&listing.into_named(&keys)), named, "{described}");
@@ -254,7 +257,8 @@ fn a_recovery_considers_the_latest_backup_and_the_one_it_fell_from() {
 
 #[test]
 fn a_backup_is_not_the_latest_if_a_later_one_was_left_out() {
-    let ((_dir, listing), keys) = (listing("rev=5; rev=9"), BackupKeys::default());
+    let (_dir, listing) = listing("rev=5; rev=9");
+    let keys = BackupKeys::default();
     for (before, compared) in [(1, ""), (2, "5"), (3, "9*")] {
         let found = listing.clone().into_compared_before(minute(before), &keys, |_| true);
         assert_eq!(revisions(&found), compared, "before minute {before}");
@@ -264,7 +268,8 @@ fn a_backup_is_not_the_latest_if_a_later_one_was_left_out() {
 #[test]
 fn a_plan_knows_a_backup_by_its_manifest() {
     let (_dir, listing) = listing("rev=5 from=1");
-    let (backup, taken_s) = (&listing.backups[0], minute(1).as_second());
+    let backup = &listing.backups[0];
+    let taken_s = minute(1).as_second();
     let expected = KnownBackup {
         id: backup.id.clone(),
         path: backup.path.display().to_string(),

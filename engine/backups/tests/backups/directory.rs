@@ -232,7 +232,8 @@ fn recognizes_compressed_files_by_content() {
 #[test]
 fn prunes_only_complete_backups_and_never_the_newest_good_one() {
     let store = TestStore::new();
-    let (old, good) = (store.add("2026-12-01T10:00:00Z", 1), store.add("2026-12-02T10:00:00Z", 2));
+    let old = store.add("2026-12-01T10:00:00Z", 1);
+    let good = store.add("2026-12-02T10:00:00Z", 2);
     let damaged = store.add("2026-12-09T10:00:00Z", 3);
     let mut bytes = fs::read(store.snapshot(&damaged)).unwrap();
     bytes[20] ^= 1;

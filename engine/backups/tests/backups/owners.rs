@@ -52,7 +52,8 @@ fn each_cluster_lists_chooses_and_prunes_its_own() {
     let third = add(dir, 5, "a3", Some(("laptop/prod", "m2")));
     let of_staging = add(dir, 9, "b1", Some(("staging", "m9")));
 
-    let (prod, staging) = (open(dir, "prod", "10.0.0.1"), open(dir, "staging", "10.0.0.1"));
+    let prod = open(dir, "prod", "10.0.0.1");
+    let staging = open(dir, "staging", "10.0.0.1");
     assert_eq!(ids(&prod), [third.as_str(), &second, &first, &old_prod]);
     let chosen = prod.choose(&Wanted::Latest, now()).unwrap();
     assert_eq!(chosen.backup.id, third);
@@ -116,10 +117,13 @@ fn an_inventory_is_known_by_its_path_in_the_repository() {
 
 #[test]
 fn backups_from_before_a_disaster_count_unless_their_cluster_lives_on() {
-    let (store, top) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (dir, clone) = (store.path(), checkout(top.path(), "prod.inv"));
+    let store = tempfile::tempdir().unwrap();
+    let top = tempfile::tempdir().unwrap();
+    let dir = store.path();
+    let clone = checkout(top.path(), "prod.inv");
     let old = Some(("/gone/infra/prod.inv", "m1"));
-    let (first, second) = (add(dir, 1, "a1", old), add(dir, 2, "a1", old));
+    let first = add(dir, 1, "a1", old);
+    let second = add(dir, 2, "a1", old);
     let own = open(dir, &clone, "10.9.9.9");
     assert_eq!(ids(&own), [second.as_str(), &first]);
     let rules: KeepRules = "daily 1d".parse().unwrap();

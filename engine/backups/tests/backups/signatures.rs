@@ -109,7 +109,8 @@ fn ssh_keygen_accepts_our_signatures_and_we_accept_its() {
         let key = signing.path("key");
         let sign = |namespace| {
             let _ = fs::remove_file(&signature);
-            let (key, manifest) = (key.to_str().unwrap(), manifest.to_str().unwrap());
+            let key = key.to_str().unwrap();
+            let manifest = manifest.to_str().unwrap();
             run("ssh-keygen", &["-q", "-Y", "sign", "-n", namespace, "-f", key, manifest]);
         };
         sign("file");
@@ -233,7 +234,8 @@ impl Original {
     fn new() -> Self {
         let signing = Signing::new("ed25519");
         signing.create_key("foreign", "ed25519");
-        let (own, other) = (signing.store("own"), signing.store("other"));
+        let own = signing.store("own");
+        let other = signing.store("other");
         let save = |store: &Backups, hosts: &[&str], day, revision| {
             let content = format!("content {revision}").repeat(50);
             let time = format!("2026-12-{day}T10:00:00Z");

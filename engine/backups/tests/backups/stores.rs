@@ -28,7 +28,8 @@ pub struct Data {
 impl Data {
     fn write(&mut self, key: u8, value: Option<i64>) {
         let last = self.records.values().rfind(|record| record.0 == key);
-        let (at, live) = (self.revision.max(1) + 1, last.filter(|record| record.2 > 0));
+        let at = self.revision.max(1) + 1;
+        let live = last.filter(|record| record.2 > 0);
         let new = match (live, value) {
             (None, None) => return,
             (Some(_), None) => (key, 0, 0, 0),
@@ -186,7 +187,8 @@ impl Stores {
 
     pub fn apply(&mut self, owner: usize, event: Event) {
         self.serial += 1;
-        let (site, serial) = (&mut self.sites[owner], self.serial);
+        let site = &mut self.sites[owner];
+        let serial = self.serial;
         if matches!(
             event,
             StartEmpty
@@ -253,7 +255,8 @@ impl Stores {
     fn back_up(&mut self, owner: usize, hours: i64) {
         self.hour += hours;
         let site = self.sites[owner].clone();
-        let (mut file, snapshot) = (tempfile::tempfile().unwrap(), site.data.snapshot());
+        let mut file = tempfile::tempfile().unwrap();
+        let snapshot = site.data.snapshot();
         file.write_all(&snapshot).unwrap();
         let manifest = Manifest {
             cluster: "prod".into(),
@@ -319,7 +322,8 @@ impl Stores {
                 }
                 Err(error) => panic!("{error}"),
             };
-        let (before, after) = (self.left(), prune());
+        let before = self.left();
+        let after = prune();
         let own = || after.iter().map(|at| &self.saved[*at]).filter(|saved| saved.owner == owner);
         for gone in before.iter().filter(|at| !after.contains(at)).map(|at| &self.saved[*at]) {
             assert_eq!(gone.owner, owner, "{} is of other machines", gone.id);

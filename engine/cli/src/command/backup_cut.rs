@@ -19,7 +19,8 @@ pub(super) fn write(
     revision: i64,
     out: &Path,
 ) -> CommandResult {
-    let (id, shown) = (&backup.id, escape(&out.display().to_string()));
+    let id = &backup.id;
+    let shown = escape(&out.display().to_string());
     let unwritable = |error: io::Error| {
         let help = "check that its directory exists, is writable and has enough free space";
         Failure::input(format!("cannot write `{shown}`: {error}"), help.to_owned())

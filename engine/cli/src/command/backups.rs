@@ -421,11 +421,13 @@ fn prune(args: &PruneArgs, context: &Context) -> CommandResult {
         ))?;
     }
     for backup in &pruned.unusable {
-        let (id, why) = (escape(&backup.id), escape(&backup.why));
+        let id = escape(&backup.id);
+        let why = escape(&backup.why);
         print(&format!("kept {id}, which can't be used: {why}\n"))?;
     }
     for (id, hosts) in &pruned.untouched {
-        let (id, hosts) = (escape(id), escape(&hosts.join(", ")));
+        let id = escape(id);
+        let hosts = escape(&hosts.join(", "));
         print(&format!(
             "kept timeline {id}, which is of other machines ({hosts})\n  to remove it, add `--timeline {id}`\n"
         ))?;

@@ -209,7 +209,8 @@ fn name(row: &KindEstimate) -> String {
 
 /// `1.2 MiB to 3.4 MiB`, or one size if both look the same.
 fn size_range(span: SizeRange) -> String {
-    let (low, high) = (bytes(span.low as u64), bytes(span.high as u64));
+    let low = bytes(span.low as u64);
+    let high = bytes(span.high as u64);
     if low == high { low } else { format!("{low} to {high}") }
 }
 

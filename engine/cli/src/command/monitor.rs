@@ -166,13 +166,15 @@ fn specs_of_fleet(
                 context,
             )
         });
-    let (mut specs, mut code) = (Vec::new(), exit::OK);
+    let mut specs = Vec::new();
+    let mut code = exit::OK;
     for outcome in outcomes {
         print_transcript(&outcome);
         match outcome.result {
             Ok(spec) => specs.push(spec),
             Err(failure) => {
-                let (name, why) = (escape(&outcome.name), escape(&summary_of(&failure)));
+                let name = escape(&outcome.name);
+                let why = escape(&summary_of(&failure));
                 eprintln!("{} {name}: {why}", stderr_style().bad("NOT MONITORED:"));
                 code = exit::BAD_INPUT;
             }

@@ -310,7 +310,8 @@ fn finish(
     report: &mut Value,
     context: &Context,
 ) -> CommandResult {
-    let (Examination { view, findings, .. }, style) = (examination, stdout_style());
+    let Examination { view, findings, .. } = examination;
+    let style = stdout_style();
     let mut advice =
         if findings.is_empty() { advise(examination, context) } else { Advice::default() };
     let trial = examination.try_as_client(!args.dry_run, context)?;

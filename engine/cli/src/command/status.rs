@@ -208,7 +208,8 @@ fn json(
     jobs: &BackupJobs,
     context: &Context,
 ) -> serde_json::Value {
-    let (view, backups) = (&examination.view, examination.backups.as_ref());
+    let view = &examination.view;
+    let backups = examination.backups.as_ref();
     let mut json = to_json(view, &examination.findings);
     json["advice"] = serde_json::json!(advise(examination, context));
     json["unfinished_run"] = serde_json::json!(view.unfinished);

@@ -248,8 +248,8 @@ impl ViewState {
         self.tracker.apply(at_ms, event);
         match event {
             Event::StepStarted { step } if !self.tracker.is_skipped(*step) => {
-                let (number, count) =
-                    (self.tracker.shown_number(*step), self.tracker.step_count(*step));
+                let number = self.tracker.shown_number(*step);
+                let count = self.tracker.step_count(*step);
                 self.position =
                     Some(format!("step {number}/{count} {}", self.tracker.step_title(*step)));
             }

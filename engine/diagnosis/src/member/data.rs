@@ -67,7 +67,9 @@ impl Member<'_> {
 /// How a sound database and a sound log show that they don't belong together. etcd would exit, or
 /// skip writes.
 pub(super) fn mismatch(database: &StoredDatabase, log: &StoredLog) -> Option<(Cause, String)> {
-    let (applied, last, needed) = (database.applied_index, log.last_index, log.snapshot_index);
+    let applied = database.applied_index;
+    let last = log.last_index;
+    let needed = log.snapshot_index;
     if applied > last {
         let text = format!("its WAL ends at entry {last}, but its database is at entry {applied}");
         Some((Cause::DamagedLog, text))

@@ -12,7 +12,8 @@ use crate::{Cause, Finding};
 
 impl Member<'_> {
     pub(super) fn leaderless(&self) -> Finding {
-        let (view, host) = (self.view, &self.spec.host);
+        let view = self.view;
+        let host = &self.spec.host;
         if let Some(error) = LastError::from_log(self.spec, view)
             && error.cause() == Some(Cause::OtherCluster)
         {

@@ -30,7 +30,8 @@ impl Member<'_> {
 
     /// Whether it isn't a voter of the cluster at all.
     pub(super) fn membership(&self, probe: &MemberProbe) -> Option<Finding> {
-        let (host, cluster) = (&self.spec.host, &self.view.cluster);
+        let host = &self.spec.host;
+        let cluster = &self.view.cluster;
         let main = cluster.main_cluster_id().filter(|_| !is_scattered(self.view))?;
         let on_disk = self.view.stored_data(host).and_then(|data| data.log.as_ref());
         let own = cluster.status(host).map(|status| status.cluster_id);

@@ -135,7 +135,8 @@ impl<'a> Member<'a> {
 
     /// Adds what has become of the member's manifest or unit.
     fn with_installation(&self, mut finding: Finding) -> Finding {
-        let (host, view) = (&self.spec.host, self.view);
+        let host = &self.spec.host;
+        let view = self.view;
         let without_etcd = hosts_without_etcd(view);
         // A live cluster may be on hosts that weren't named, so the only task is to name one of them.
         let may_miss_cluster = view.lacks_voters()

@@ -43,7 +43,8 @@ fn damage_log(view: &mut View, n: usize, revision: i64) {
         damage: Some("a record doesn't match its checksum".to_owned()),
         ..StoredLog::default()
     };
-    let (database, log) = (Some(Ok(database)), Some(log));
+    let database = Some(Ok(database));
+    let log = Some(log);
     view.stored.insert(host(n), Ok(StoredData { database, log, ..StoredData::default() }));
 }
 

@@ -268,7 +268,8 @@ fn a_large_directory_is_only_verified_in_an_outage() {
 
 #[test]
 fn a_directory_has_its_own_database_with_its_log() {
-    let (mut view, first) = (all_wiped(), host(1));
+    let mut view = all_wiped();
+    let first = host(1);
     let whole = StoredLog { cluster_id: CLUSTER, member_id: 1, ..log("abc", 2, 3) };
     add_read(&mut view, RENAMED, 5, disk(database("ab"), Some(whole)));
     let copy = view.directory_copy(&first, RENAMED).unwrap();
@@ -284,7 +285,8 @@ fn a_directory_has_its_own_database_with_its_log() {
 
 #[test]
 fn a_directory_elsewhere_needs_the_members_url() {
-    let (peer, client) = (spec(1).peer_url(), spec(1).client_url());
+    let peer = spec(1).peer_url();
+    let client = spec(1).client_url();
     let other = "https://other:2380";
     for (path, peer, client, name, is_own) in [
         (RENAMED, other, other, "etcd1", true),
@@ -297,7 +299,8 @@ fn a_directory_elsewhere_needs_the_members_url() {
         ("/copy", "http://localhost:2380", "http://localhost:2379", "etcd1", true),
     ] {
         let own_log = StoredLog { member_id: 1, ..log("ab", 2, 2) };
-        let (mut view, mut stored) = (all_wiped(), disk(database("ab"), Some(own_log)));
+        let mut view = all_wiped();
+        let mut stored = disk(database("ab"), Some(own_log));
         stored.members.push(Member {
             id: 1,
             name: name.to_owned(),
@@ -375,7 +378,8 @@ fn an_outage_names_the_directories_that_are_useless() {
 
 #[test]
 fn a_named_directory_replaces_the_members_data() {
-    let (mut view, hosts) = (three(all_down), all(1));
+    let mut view = three(all_down);
+    let hosts = all(1);
     view.stored.insert(host(1), Ok(disk(database("a"), None)));
     add_read(&mut view, RENAMED, 1, disk(database("abc"), None));
     let position = |view: &View| DataCopy::position(&newest_to_recover(view, &hosts)[0]);

@@ -97,7 +97,8 @@ fn a_readable_copy_always_leads_to_a_run_or_a_specific_task() {
     for number in 0..count.pow(3) {
         let states = [1, count, count * count].map(|unit| STATES[number / unit % count]);
         let view = cluster(states);
-        let (found, findings) = (advice(&view), diagnose(&view));
+        let found = advice(&view);
+        let findings = diagnose(&view);
         let has_task = findings.iter().any(|one| {
             one.task.is_some()
                 && ![Cause::Crashes, Cause::NoLeader, Cause::NoAnswer].contains(&one.cause)

@@ -72,7 +72,8 @@ pub(super) fn volume_dir(
 ) -> Result<String, String> {
     let volume = inspect(Reference::Volume(engine.to_owned(), name.to_owned()), references)
         .ok_or_else(|| format!("on the volume {name}, which doesn't exist"))?;
-    let (device, options) = (text(&volume["Options"]["device"]), text(&volume["Options"]["o"]));
+    let device = text(&volume["Options"]["device"]);
+    let options = text(&volume["Options"]["o"]);
     match volume["Driver"].as_str() {
         Some("local") if device.is_empty() => Ok(text(&volume["Mountpoint"])),
         Some("local") if options.split(',').any(|word| word.ends_with("bind")) => Ok(device),
@@ -96,7 +97,9 @@ impl InspectedContainer {
     }
 
     fn read(engine: &str, found: &Value, references: &mut References) -> Self {
-        let (config, host, state) = (&found["Config"], &found["HostConfig"], &found["State"]);
+        let config = &found["Config"];
+        let host = &found["HostConfig"];
+        let state = &found["State"];
         let number = |value: &Value| value.as_u64().and_then(|n| n.try_into().ok()).unwrap_or(0);
         let name = text(&found["Name"]).trim_start_matches('/').to_owned();
         // With `userns-remap`, Docker keeps its files in a directory such as `231072.231072`.
@@ -167,7 +170,8 @@ fn mounts(engine: &str, found: &Value, references: &mut References) -> Vec<Conta
         let asked = items(&host["Mounts"]).find(|asked| asked["Target"] == mount["Destination"]);
         let subpath =
             text(asked.map_or(&mount["SubPath"], |asked| &asked["VolumeOptions"]["Subpath"]));
-        let (target, name) = (text(&mount["Destination"]), text(&mount["Name"]));
+        let target = text(&mount["Destination"]);
+        let name = text(&mount["Name"]);
         all.push(match mount["Type"].as_str() {
             Some("bind") => ContainerMount {
                 target,
@@ -189,7 +193,8 @@ fn mounts(engine: &str, found: &Value, references: &mut References) -> Vec<Conta
 }
 
 fn network(found: &Value, name: &str) -> ContainerNetwork {
-    let (host, id) = (&found["HostConfig"], text(&found["Id"]));
+    let host = &found["HostConfig"];
+    let id = text(&found["Id"]);
     let mode = text(&host["NetworkMode"]);
     let mut network = ContainerNetwork { is_hosts: mode == "host", ..ContainerNetwork::default() };
     let is_shared = network.is_hosts || mode == "none" || mode.contains(':');

@@ -81,7 +81,8 @@ impl ScriptReader<'_> {
 
     /// The last container that a script starts. Earlier ones only prepare it.
     fn find(&mut self, script: &str, depth: usize) -> Option<UnitContainer> {
-        let (mut chars, mut found) = (script.chars().peekable(), None);
+        let mut chars = script.chars().peekable();
+        let mut found = None;
         while chars.peek().is_some() && depth <= DEEPEST_SCRIPT {
             let words = next_command(&mut chars, &self.environment);
             found = self.run(&words, depth).or(found);

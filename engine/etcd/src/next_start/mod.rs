@@ -103,7 +103,8 @@ impl NextStart {
                 environment.insert(name.to_owned(), setting);
             }
         }
-        let (mut read_files, mut missing_file) = (Vec::new(), None);
+        let mut read_files = Vec::new();
+        let mut missing_file = None;
         for line in values("EnvironmentFiles") {
             let (path, is_optional) = match line.rsplit_once(" (ignore_errors=") {
                 Some((path, rest)) => (path, rest.starts_with("yes")),
@@ -361,7 +362,8 @@ fn expand(line: &str, environment: &BTreeMap<String, Setting>) -> Vec<String> {
             continue;
         }
         // A value isn't expanded again: it may name its own variable.
-        let (mut text, mut rest) = (String::new(), word);
+        let mut text = String::new();
+        let mut rest = word;
         while let Some((before, tail)) = rest.split_once("${")
             && let Some((name, after)) = tail.split_once('}')
         {

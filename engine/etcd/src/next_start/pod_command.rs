@@ -35,7 +35,8 @@ impl PodCommand {
 
     /// Replaces `$(NAME)` as the kubelet does: `$$` is `$`, and a name that isn't set stays.
     pub fn expand(&self, text: &str) -> String {
-        let (mut out, mut rest) = (String::new(), text);
+        let mut out = String::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once('$') {
             let reference = after.strip_prefix('(').and_then(|r| r.split_once(')'));
             let found =

@@ -52,7 +52,8 @@ impl EtcdCall {
         mut environment: BTreeMap<String, String>,
     ) -> Result<Option<Self>, String> {
         let mut chars = script.chars().peekable();
-        let (mut exported, mut hidden) = (BTreeMap::new(), None);
+        let mut exported = BTreeMap::new();
+        let mut hidden = None;
         while chars.peek().is_some() {
             let words = next_command(&mut chars, &environment);
             if let Some(mut call) = Self::of_command(&words) {
@@ -135,7 +136,9 @@ pub(crate) fn next_command(
     chars: &mut Peekable<Chars<'_>>,
     environment: &BTreeMap<String, String>,
 ) -> Vec<String> {
-    let (mut words, mut quote, mut redirections) = (Words::default(), None, Vec::new());
+    let mut words = Words::default();
+    let mut quote = None;
+    let mut redirections = Vec::new();
     while let Some(c) = chars.next() {
         match (c, quote) {
             (c, Some(open)) if c == open => quote = None,

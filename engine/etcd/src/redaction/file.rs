@@ -35,7 +35,8 @@ pub fn is_self_contained(line: &str) -> bool {
 
 /// The text with a mask in place of each of its [`hidden_ranges`]. It has the same lines.
 pub fn redact_file(text: &str, shown_flag: Option<&str>) -> String {
-    let (mut redacted, mut at) = (String::new(), 0);
+    let mut redacted = String::new();
+    let mut at = 0;
     for range in hidden_ranges(text, shown_flag) {
         redacted.extend([&text[at..range.start], MASK]);
         at = range.end;
@@ -52,7 +53,8 @@ pub fn hidden_ranges(text: &str, shown_flag: Option<&str>) -> Vec<Range<usize>> 
     shown.extend(text.match_indices(['\n', '\r']).map(|(at, _)| at..at + 1));
     shown.push(text.len()..text.len());
     shown.sort_by_key(|range| range.start);
-    let (mut hidden, mut at) = (Vec::new(), 0);
+    let mut hidden = Vec::new();
+    let mut at = 0;
     for range in shown {
         let gap = text.get(at..range.start).unwrap_or_default();
         let gap = gap.trim_start();

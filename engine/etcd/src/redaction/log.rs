@@ -112,7 +112,8 @@ impl LogFilter {
 /// A value may have spaces, so it is masked up to the end of its line, or of its string in JSON.
 fn without_assigned_values(line: &str) -> String {
     let json_start = line.find("{\"").unwrap_or(line.len());
-    let (mut redacted, mut at) = (String::new(), 0);
+    let mut redacted = String::new();
+    let mut at = 0;
     for start in value_starts(line) {
         if start < at {
             continue;

@@ -251,7 +251,8 @@ impl SettingsFile {
         flag: &str,
         value: Option<&str>,
     ) -> Result<(), SettingsError> {
-        let (before, after) = (self.written()?, edited.written().unwrap_or_default());
+        let before = self.written()?;
+        let after = edited.written().unwrap_or_default();
         let others = |written: &[Written]| {
             let others = written.iter().filter(|written| written.flag != flag);
             let others = others.map(|written| (written.flag.clone(), written.value.clone()));

@@ -126,7 +126,8 @@ pub(super) fn has_command(text: &str) -> bool {
 }
 
 pub(super) fn written(text: &str) -> Vec<Written> {
-    let (mut from_flags, mut variables) = (Vec::new(), Vec::new());
+    let mut from_flags = Vec::new();
+    let mut variables = Vec::new();
     for line in lines(text) {
         // A later command replaces the first one, and so does an empty list.
         match line.name {
@@ -146,7 +147,8 @@ fn flags_of(text: &str, line: &Line<'_>) -> Vec<Written> {
     }
     let words: Vec<_> = line.words.iter().map(|word| word.text.as_str()).collect();
     let found = flags(&words).into_iter().map(|flag| {
-        let (mut last, word) = (flag.word, &line.words[flag.word]);
+        let mut last = flag.word;
+        let word = &line.words[flag.word];
         let value_slot = if flag.value_in == ValueIn::NextWord {
             last += 1;
             let value = &line.words[last];
@@ -206,7 +208,9 @@ pub(super) fn add(text: &str, flag: &str, value: &str) -> Result<Addition, Probl
 
 /// The lines of `[Service]`.
 fn lines(text: &str) -> Vec<Line<'_>> {
-    let (mut found, mut at, mut is_service) = (Vec::new(), 0, false);
+    let mut found = Vec::new();
+    let mut at = 0;
+    let mut is_service = false;
     while at < text.len() {
         let start = at;
         at += text[at..].find('\n').map_or(text.len() - at, |end| end + 1);
@@ -293,7 +297,8 @@ fn without_variables(text: &str) -> String {
 
 /// Splits what follows a `=` into words. Returns the end of the line, too.
 fn words(text: &str, start: usize, has_variables: bool) -> (Vec<Word>, usize) {
-    let (mut words, mut at) = (Vec::new(), start);
+    let mut words = Vec::new();
+    let mut at = start;
     loop {
         let rest = &text[at..];
         match rest.chars().next() {

@@ -130,7 +130,8 @@ pub(super) fn line_start(text: &str, at: usize) -> usize {
 /// The lines that a range touches, to delete them. The last line of a file takes the line break
 /// before it along if it has none.
 pub(super) fn whole_lines(text: &str, range: &Range<usize>) -> Range<usize> {
-    let (start, end) = (line_start(text, range.start), line_end(text, range.end));
+    let start = line_start(text, range.start);
+    let end = line_end(text, range.end);
     if text[..end].ends_with('\n') {
         return start..end;
     }

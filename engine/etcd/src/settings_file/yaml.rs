@@ -120,7 +120,8 @@ impl Node {
             return Err(SHARED);
         }
         let elements = self.elements(text);
-        let (start, end) = (elements[removed.start].start, elements[removed.end - 1].end);
+        let start = elements[removed.start].start;
+        let end = elements[removed.end - 1].end;
         if !self.is_flow {
             indentation(text, start)?;
             return Ok(whole_lines(text, &(start..end)));

@@ -74,7 +74,8 @@ struct World {
 }
 
 fn random_plan(random: &mut Random) -> FleetPlan {
-    let (stages, domains) = (random.below(3), 1 + random.below(6));
+    let stages = random.below(3);
+    let domains = 1 + random.below(6);
     let mut clusters = Vec::new();
     for number in 0..=random.count(9) {
         let stage = (stages > 0).then(|| random.below(stages).try_into().unwrap());
@@ -132,7 +133,8 @@ impl World {
     }
 
     fn standing(&self, at: usize) -> Standing {
-        let (cluster, now_s) = (&self.clusters[at], self.now_s);
+        let cluster = &self.clusters[at];
+        let now_s = self.now_s;
         match cluster.run {
             _ if now_s < cluster.offline_until_s => Standing::Unknown(String::new()),
             Run::NotStarted => Standing::NotStarted,
@@ -140,8 +142,8 @@ impl World {
             Run::Running(_) | Run::DiedAt(_) => Standing::Running(String::new()),
             Run::Failed => Standing::Failed { why: String::new(), can_resume: true },
             Run::DoneAt(at_s) => {
-                let (age_s, shows_after_s) =
-                    (now_s - at_s, self.plan.bake_s - self.plan.bake_s / 10);
+                let age_s = now_s - at_s;
+                let shows_after_s = self.plan.bake_s - self.plan.bake_s / 10;
                 let shows = |version| self.version == version && age_s >= shows_after_s;
                 let restart_age_s = match shows(Version::KeepsCrashing) {
                     true => Some(age_s % shows_after_s),
@@ -159,7 +161,8 @@ impl World {
 
     /// The rules, judged from what is really so when a cluster begins to change.
     fn check_change(&self, at: usize) {
-        let (seed, entry) = (self.seed, &self.plan.clusters[at]);
+        let seed = self.seed;
+        let entry = &self.plan.clusters[at];
         assert!(!self.skipped.contains(&at), "{seed}: a skipped cluster runs");
         for (other_at, other) in self.plan.clusters.iter().enumerate() {
             let run = self.clusters[other_at].run;
@@ -180,7 +183,8 @@ impl World {
     }
 
     fn arrive(&mut self, task: Task, process: u64) -> Pending {
-        let (at, standing) = (task.cluster, self.standing(task.cluster));
+        let at = task.cluster;
+        let standing = self.standing(task.cluster);
         let report = match (task.kind, &standing) {
             (TaskKind::Look, _) => Report::Seen(standing),
             (TaskKind::Check, _) if self.version == Version::FailsTheCheck => {
@@ -312,7 +316,9 @@ impl World {
 
 fn simulate(seeds: Range<u64>) {
     let chosen = std::env::var("SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
-    let (mut bad, mut takeovers, mut races) = (0, 0, 0);
+    let mut bad = 0;
+    let mut takeovers = 0;
+    let mut races = 0;
     for seed in chosen.map_or(seeds.clone(), |seed| seed..seed + 1) {
         let mut world = World::new(seed);
         let end = world.play();

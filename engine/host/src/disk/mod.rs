@@ -13,7 +13,8 @@ use crate::{ProgramContext, wrap_program};
 const DISK: &str = include_str!("disk.sh");
 
 fn program(context: &ProgramContext<'_>, call: &[String]) -> Result<String, BadValue> {
-    let (assignments, call) = (context.assignments()?, words(call)?);
+    let assignments = context.assignments()?;
+    let call = words(call)?;
     let member = context.member_variables()?;
     Ok(wrap_program(&[ENGINE, DISK], &format!("{assignments}{member}{call}\nexit")))
 }
@@ -89,7 +90,8 @@ pub fn send_part(
     part: &Range<u64>,
     encoding: Encoding,
 ) -> Result<String, BadValue> {
-    let (offset, length) = (part.start.to_string(), (part.end - part.start).to_string());
+    let offset = part.start.to_string();
+    let length = (part.end - part.start).to_string();
     let call = ["packed", &length, "send_part", path, &offset, &length].map(str::to_owned);
     match encoding {
         Encoding::Plain => program(context, &call[2..]),

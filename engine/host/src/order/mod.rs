@@ -186,7 +186,8 @@ pub fn reboot(
         RebootMode::Look => "look".to_owned(),
         RebootMode::Start { control_boot_id } => words(["start", control_boot_id])?,
     };
-    let (assignments, key) = (context.assignments()?, key.assignments()?);
+    let assignments = context.assignments()?;
+    let key = key.assignments()?;
     let lock = context.lock_variables()?;
     let body = format!("{lock}{assignments}{key}I={at}\nreboot_host {arguments}");
     Ok(wrap_program(&[LOCK, REBOOT], &body))
@@ -205,7 +206,8 @@ pub fn detached(
     let key = key.assignments().map_err(|e| (first, e.into()))?;
     let lock = context.lock_variables().map_err(|e| (first, e.into()))?;
     let mut libraries = vec![PRELUDE, OUTER, ACTION];
-    let (mut bodies, mut calls) = (String::new(), String::new());
+    let mut bodies = String::new();
+    let mut calls = String::new();
     // Files that are written by the same call.
     let mut batch = Vec::new();
     for (at, action) in actions {

@@ -160,8 +160,10 @@ fn service() -> Vec<Action> {
 }
 
 fn restores() -> Vec<Action> {
-    let (tool, snapshot) = ("/usr/bin/etcdutl", "/var/tmp/snapshot.db");
-    let (scratch, peer_url) = ("/var/lib/etcd.trial-r1", "https://10.0.0.1:2380");
+    let tool = "/usr/bin/etcdutl";
+    let snapshot = "/var/tmp/snapshot.db";
+    let scratch = "/var/lib/etcd.trial-r1";
+    let peer_url = "https://10.0.0.1:2380";
     let trial = |kept_for: Option<RestoredMember>| Action::TrialRestore {
         tool: tool.into(),
         snapshot: snapshot.into(),

@@ -117,7 +117,8 @@ pub fn container_query(name: &str) -> Option<ContainerQuery> {
 fn record(name: &str, host: &str, data_dir: &str) {
     let spec = member(host, data_dir);
     let lab = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/lab/lab");
-    let (mut text, mut asked) = (format!("{host} {data_dir}\n"), None);
+    let mut text = format!("{host} {data_dir}\n");
+    let mut asked = None;
     loop {
         let script = runbook_host::probe(
             &context(&spec),

@@ -58,7 +58,8 @@ fn probes(context: &ProgramContext<'_>, spec: &MemberSpec) -> Vec<String> {
     let named = NamedFiles::default();
     let compile = |containers| {
         let member = ProbedMember { spec, is_alone: false, containers };
-        let (tools, system) = (KnownTools::new(), KnownSystem::default());
+        let tools = KnownTools::new();
+        let system = KnownSystem::default();
         runbook_host::probe(context, &request, Some(member), &tools, &system, &named).unwrap()
     };
     let [running, stopped] = ["containers-healthy", "rare-earlier-member"].map(container_query);
@@ -71,7 +72,8 @@ fn probes(context: &ProgramContext<'_>, spec: &MemberSpec) -> Vec<String> {
 }
 
 fn orders(context: &ProgramContext<'_>, key: &PartKey) -> Vec<String> {
-    let (access, (_, files)) = (actions::access(), &actions::by_topic()[0]);
+    let access = actions::access();
+    let (_, files) = &actions::by_topic()[0];
     let own = OwnFiles {
         paths: texts(["/var/lib/etcd/member/snap/db"]),
         head_sha256: "cd".to_owned(),
@@ -235,7 +237,8 @@ fn function_name(line: &str) -> Option<&str> {
 fn split(script: &str, library: &BTreeSet<String>) -> (Vec<String>, BTreeSet<String>) {
     // A detached program is a quoted word in the script that starts it.
     let script = script.replace("'\\''", "'");
-    let (mut own, mut functions) = (Vec::new(), BTreeSet::new());
+    let mut own = Vec::new();
+    let mut functions = BTreeSet::new();
     let mut lines = script.lines();
     while let Some(line) = lines.next() {
         let Some(name) = function_name(line).filter(|name| library.contains(*name)) else {

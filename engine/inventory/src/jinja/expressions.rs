@@ -149,7 +149,8 @@ impl<'a> Interpreter<'a> {
 
     fn binary(&mut self, binary: &'a BinOp<'a>) -> Outcome {
         if !matches!(binary.op, BinOpKind::ScAnd | BinOpKind::ScOr) {
-            let (left, right) = (self.operand(&binary.left)?, self.operand(&binary.right)?);
+            let left = self.operand(&binary.left)?;
+            let right = self.operand(&binary.right)?;
             return operators::binary(binary.op, &left, &right, self.budget);
         }
         let left = self.eval(&binary.left)?;

@@ -126,7 +126,8 @@ pub fn percent(text: &str, values: &Value, budget: &Budget) -> Outcome {
         },
         named: Vec::new(),
     };
-    let (mut out, mut rest) = (String::new(), text);
+    let mut out = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once('%') {
         out += before;
         if let Some(after) = after.strip_prefix('%') {
@@ -171,8 +172,12 @@ pub fn percent(text: &str, values: &Value, budget: &Budget) -> Outcome {
 
 /// `text.format(...)`.
 pub fn braces(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome {
-    let (positional, named) = (arguments.rest(), Value::map(arguments.keywords())?);
-    let (mut out, mut rest, mut next, mut is_numbered) = (String::new(), text, 0, false);
+    let positional = arguments.rest();
+    let named = Value::map(arguments.keywords())?;
+    let mut out = String::new();
+    let mut rest = text;
+    let mut next = 0;
+    let mut is_numbered = false;
     while let Some(start) = rest.find(['{', '}']) {
         out += &rest[..start];
         rest = &rest[start..];

@@ -54,7 +54,8 @@ pub fn call(owner: &Value, name: &str, mut arguments: Arguments, budget: &Budget
 /// ansible-core 2.22.1 skips the items of a list that nothing has read yet, even in the result of a
 /// filter or a method. So its answer is only certain if no item matches.
 fn count(owner: &Value, wanted: &Value, budget: &Budget) -> Outcome {
-    let (wanted, mut hits) = (wanted.settled()?, 0);
+    let wanted = wanted.settled()?;
+    let mut hits = 0;
     for item in owner.items()? {
         budget.measure(&wanted)?;
         hits += usize::from(equal(&item, &wanted)?);

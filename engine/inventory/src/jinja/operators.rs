@@ -73,7 +73,8 @@ pub fn fraction(number: f64) -> Outcome {
 
 /// Python's division rounds down, so a remainder has the sign of the divisor.
 fn arithmetic(operator: Operator, left: &Value, right: &Value) -> Outcome {
-    let (x, y) = (left.float()?, right.float()?);
+    let x = left.float()?;
+    let y = right.float()?;
     if y == 0.0 && matches!(operator, Operator::Div | Operator::FloorDiv | Operator::Rem) {
         return invalid("it divides by zero");
     }
@@ -134,7 +135,8 @@ fn is_in_list(wanted: &Value, list: &Value) -> Outcome<bool> {
 }
 
 pub fn equal(left: &Value, right: &Value) -> Outcome<bool> {
-    let (left, right) = (left.defined()?, right.defined()?);
+    let left = left.defined()?;
+    let right = right.defined()?;
     // Whether Python gets as far as an undefined item depends on the order of its comparisons.
     let settled = |value: &Value| value.settled().map_err(super::mandatory);
     settled_equal(&settled(left)?, &settled(right)?)
@@ -169,7 +171,8 @@ pub fn order(left: &Value, right: &Value) -> Outcome<Ordering> {
             Ok((a.float()? + 0.0).total_cmp(&(b.float()? + 0.0)))
         }
         (Value::List(_), Value::List(_)) | (Value::Tuple(_), Value::Tuple(_)) => {
-            let (left, right) = (left.settled()?.items()?, right.settled()?.items()?);
+            let left = left.settled()?.items()?;
+            let right = right.settled()?.items()?;
             for (a, b) in left.iter().zip(&right) {
                 if !settled_equal(a, b)? {
                     return order(a, b);
@@ -277,7 +280,8 @@ pub fn slice(value: &Value, [start, stop, step]: &[Value; 3]) -> Outcome {
         _ => {}
     }
     let given = |bound: &Value| (!matches!(bound, Value::None)).then(|| bound.int()).transpose();
-    let (length, step) = (value.length()? as i128, given(step)?.unwrap_or(1));
+    let length = value.length()? as i128;
+    let step = given(step)?.unwrap_or(1);
     let (first, end) = match step {
         0 => return invalid("the step of a slice is 0"),
         1.. => (0, length),

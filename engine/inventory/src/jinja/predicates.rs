@@ -114,7 +114,8 @@ fn leaves(value: &Value, divisor: &Value, rest: i128, budget: &Budget) -> Outcom
 }
 
 fn version(value: &Value, arguments: &mut Arguments, budget: &Budget) -> Outcome<bool> {
-    let (other, operator) = (arguments.required("version")?, arguments.or("operator", "eq"));
+    let other = arguments.required("version")?;
+    let operator = arguments.or("operator", "eq");
     let operator = match operator.text()? {
         "=" => Some(Operator::Eq),
         "<>" => Some(Operator::Ne),
@@ -123,7 +124,8 @@ fn version(value: &Value, arguments: &mut Arguments, budget: &Budget) -> Outcome
     let Some(operator) = operator else {
         return invalid("`version` needs an operator such as `>=`");
     };
-    let (own, other) = (version_parts(value)?, version_parts(&other)?);
+    let own = version_parts(value)?;
+    let other = version_parts(&other)?;
     // Versions that can't be ordered aren't unequal either.
     super::operators::order(&own, &other)?;
     binary(operator, &own, &other, budget)?.is_true()

@@ -39,7 +39,8 @@ fn refusal() -> Fault {
 
 /// Rewrites what the two syntaxes read differently. `end` stands for `$`.
 fn translate(pattern: &str, end: &str) -> Outcome<String> {
-    let (mut out, mut letters) = (String::new(), pattern.chars());
+    let mut out = String::new();
+    let mut letters = pattern.chars();
     while let Some(c) = letters.next() {
         let rest = letters.as_str();
         match c {
@@ -161,7 +162,9 @@ impl<'a> Search<'a> {
     /// Unlike the crate's iterator, Python finds an empty match right after another match, and a
     /// longer match at the place of an empty one.
     fn all(&self, most: usize) -> Outcome<Vec<Found<'a>>> {
-        let (mut all, mut at, mut was_empty) = (Vec::new(), 0, false);
+        let mut all = Vec::new();
+        let mut at = 0;
+        let mut was_empty = false;
         while all.len() < most && !(was_empty && at == self.text.len()) {
             // Each search may read all the remaining text.
             self.budget.spend(8 * self.groups.len() + (self.text.len() - at) / 64)?;
@@ -233,14 +236,17 @@ pub fn is_match(
 }
 
 pub fn replace(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome {
-    let (pattern, with) = (arguments.required("pattern")?, arguments.or("replacement", ""));
+    let pattern = arguments.required("pattern")?;
+    let with = arguments.or("replacement", "");
     let search = Search::new(text, &pattern, arguments, budget)?;
     let count = arguments.or("count", 0_usize);
     let most = if count.int()? == 0 { usize::MAX } else { count.count()? };
     // A wrong replacement is an error even without a match.
     search.expand(with.text()?, None, &mut String::new())?;
-    let (mut out, mut at) = (String::new(), 0);
-    let (all, expected) = (search.all(most)?, arguments.or("mandatory_count", 0_usize).int()?);
+    let mut out = String::new();
+    let mut at = 0;
+    let all = search.all(most)?;
+    let expected = arguments.or("mandatory_count", 0_usize).int()?;
     if expected != 0 && expected != all.len() as i128 {
         return invalid("the number of matches differs from `mandatory_count`");
     }
@@ -254,7 +260,8 @@ pub fn replace(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcom
 
 /// The match, or a list of the groups that the arguments refer to; none without a match.
 pub fn search(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome {
-    let (pattern, groups) = (arguments.required("regex")?, arguments.rest());
+    let pattern = arguments.required("regex")?;
+    let groups = arguments.rest();
     let search = Search::new(text, &pattern, arguments, budget)?;
     let index =
         |group: &Value| Ok(search.group(group.text()?.strip_prefix('\\').unwrap_or_default())?.0);

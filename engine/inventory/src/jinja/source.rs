@@ -2,7 +2,9 @@
 
 /// Within `{{ ... }}`, Ansible takes backslashes literally, so that `'\1'` needs no second one.
 pub fn keep_backslashes(text: &str) -> String {
-    let (mut out, mut rest, mut is_raw) = (String::new(), text, false);
+    let mut out = String::new();
+    let mut rest = text;
+    let mut is_raw = false;
     while let Some(start) = rest.find('{') {
         out.push_str(&rest[..start]);
         rest = &rest[start..];
@@ -29,7 +31,9 @@ pub fn keep_backslashes(text: &str) -> String {
 
 /// Copies the tag that the text starts with, up to its `end`. Returns how many bytes it has read.
 fn copy_tag(text: &str, end: &str, out: &mut String) -> usize {
-    let (mut quote, mut is_escaped, mut braces) = (None, false, 0_usize);
+    let mut quote = None;
+    let mut is_escaped = false;
+    let mut braces = 0_usize;
     out.push_str(&text[..2]);
     for (at, c) in text.char_indices().skip(2) {
         if end == "}}" && quote.is_some() && (c == '\\' || is_escaped && quote == Some(c)) {

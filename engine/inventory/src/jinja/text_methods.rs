@@ -36,7 +36,8 @@ pub fn call(text: &str, name: &str, arguments: &mut Arguments, budget: &Budget) 
         "ljust" | "rjust" | "center" | "zfill" => pad(text, name, arguments, budget)?,
         "format" => formatting::braces(text, arguments, budget)?,
         "replace" => {
-            let (old, new) = (arguments.required("")?, arguments.required("")?);
+            let old = arguments.required("")?;
+            let new = arguments.required("")?;
             replace(text, old.text()?, new.text()?, arguments.optional(""), budget)?
         }
         "join" => {

@@ -58,7 +58,8 @@ fn set_depths(builder: &mut InventoryBuilder) {
         let Some(group) = builder.groups.get(&name) else {
             continue;
         };
-        let (depth, children) = (group.depth, group.children.clone());
+        let depth = group.depth;
+        let children = group.children.clone();
         for child in children {
             if let Some(c) = builder.groups.get_mut(&child) {
                 c.depth = c.depth.max(depth + 1);

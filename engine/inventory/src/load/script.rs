@@ -227,7 +227,9 @@ impl<'a> ScriptReader<'a> {
         let Data::Map(_) = &body.data else {
             return self.read_hosts(name, body);
         };
-        let (hosts, vars, children) = (body.get("hosts"), body.get("vars"), body.get("children"));
+        let hosts = body.get("hosts");
+        let vars = body.get("vars");
+        let children = body.get("children");
         if hosts.is_none() && vars.is_none() && children.is_none() {
             // Ansible treats such a group as a host of that name with these variables.
             self.add_host(name, name, key);
@@ -286,7 +288,8 @@ impl<'a> ScriptReader<'a> {
             return self.report_wrong_type(&what, "an object", node);
         };
         for (key, value) in entries {
-            let (value, location) = (self.value(value), self.location(key));
+            let value = self.value(value);
+            let location = self.location(key);
             self.builder.set_group_var(group, &key.key(), value, &location);
         }
     }
@@ -298,7 +301,8 @@ impl<'a> ScriptReader<'a> {
             return self.report_wrong_type(&what, "an object", node);
         };
         for (key, value) in entries {
-            let (value, location) = (self.value(value), self.location(key));
+            let value = self.value(value);
+            let location = self.location(key);
             self.builder.set_host_var(host, &key.key(), value, &location);
         }
     }

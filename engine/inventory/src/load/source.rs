@@ -96,7 +96,8 @@ fn find_sources(
     builder: &mut InventoryBuilder,
 ) -> (Vec<Source>, Vec<PathBuf>) {
     let walk = Walk::new(files, &context.config, &mut builder.problems);
-    let (mut sources, mut vars_dirs) = (Vec::new(), Vec::new());
+    let mut sources = Vec::new();
+    let mut vars_dirs = Vec::new();
     for spec in specs {
         let path = PathBuf::from(spec.as_str());
         // A list of hosts also works in a directory that this user can't enter.

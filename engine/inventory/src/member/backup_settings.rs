@@ -71,7 +71,8 @@ impl Inventory {
         self.check_files(hosts)?;
         let mut problems = Vec::new();
         let mut common = |name| self.common_text(hosts, name, &mut problems);
-        let (store, keep) = (common("backup_store"), common("backup_keep"));
+        let store = common("backup_store");
+        let keep = common("backup_keep");
         let recipients = common("backup_recipients").unwrap_or_default();
         let recipients = recipients.split(',').map(str::trim);
         let identity = common("backup_identity");

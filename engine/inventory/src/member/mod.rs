@@ -203,7 +203,8 @@ impl Inventory {
             };
             return Err(Problem::new(kind, Location::without_text("the inventory")).into());
         };
-        let (mut specs, mut problems) = (Vec::new(), Vec::new());
+        let mut specs = Vec::new();
+        let mut problems = Vec::new();
         for host in &hosts {
             match self.member_spec(host, group, overrides) {
                 Ok(spec) => specs.push(spec),

@@ -47,7 +47,8 @@ pub fn expand_hosts(word: &str) -> Result<(Vec<String>, Option<u64>), ProblemKin
 
 /// Parses `host:22` and `[fe80::1]:22` like Ansible; `None` where its parser fails.
 pub fn parse_address(text: &str) -> Option<Address> {
-    let (mut host, mut port) = (text, None);
+    let mut host = text;
+    let mut port = None;
     if let Some((inner, number)) = split_bracketed_port(host) {
         (host, port) = (inner, Some(number));
     }
@@ -114,7 +115,8 @@ fn is_ipv6(text: &str) -> bool {
 /// Labels of letters, digits, `-`, `_` and ranges, separated by dots.
 fn is_hostname(text: &str) -> bool {
     let mut rest = text;
-    let (mut starts_label, mut last) = (true, ' ');
+    let mut starts_label = true;
+    let mut last = ' ';
     while let Some(c) = rest.chars().next() {
         match c {
             '[' => {
@@ -215,7 +217,8 @@ fn range_values(range: &str) -> Result<Vec<String>, RangeError> {
         };
     }
     let number = |t: &str| digits(t).filter(|n| *n < u64::MAX).ok_or(RangeError::Ends);
-    let (a, b) = (number(begin)?, number(end)?);
+    let a = number(begin)?;
+    let b = number(end)?;
     let width = if begin.len() > 1 && begin.starts_with('0') { begin.len() } else { 0 };
     if width > 0 && end.len() != width {
         return Err(RangeError::Width);

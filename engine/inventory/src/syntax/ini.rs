@@ -58,7 +58,8 @@ pub struct IniFile {
 pub fn parse(text: &str) -> IniFile {
     let mut ini = IniFile::default();
     let mut section_kind = SectionKind::Hosts;
-    let (mut seen, mut errors) = (0, 0);
+    let mut seen = 0;
+    let mut errors = 0;
     for line in lines(text) {
         errors += ini.problems[seen..].iter().filter(|(kind, _)| !kind.is_warning()).count();
         seen = ini.problems.len();

@@ -12,7 +12,8 @@ pub struct TextLine<'a> {
 pub fn lines(text: &str) -> impl Iterator<Item = TextLine<'_>> {
     let mut next = 0;
     std::iter::from_fn(move || {
-        let (start, rest) = (next, text.get(next..).filter(|rest| !rest.is_empty())?);
+        let start = next;
+        let rest = text.get(next..).filter(|rest| !rest.is_empty())?;
         let (line, after) = rest.split_at(rest.find(is_line_end).unwrap_or(rest.len()));
         let end = match after.starts_with("\r\n") {
             true => 2,

@@ -57,7 +57,8 @@ pub(super) fn excess(text: &str, is_json: bool) -> Option<usize> {
 
 /// A node follows each comma and colon. This is many times faster than parsing.
 fn excess_of_json(text: &str) -> Option<usize> {
-    let (mut in_string, mut is_escaped) = (false, false);
+    let mut in_string = false;
+    let mut is_escaped = false;
     let mut separators = text.bytes().enumerate().filter(|(_, byte)| {
         in_string ^= *byte == b'"' && !is_escaped;
         is_escaped = *byte == b'\\' && !is_escaped;

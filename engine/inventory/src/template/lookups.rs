@@ -27,7 +27,8 @@ impl Surroundings for Template<'_> {
     }
 
     fn lookup(&self, mut arguments: Arguments, wants_list: bool) -> Outcome {
-        let (plugin, terms) = (arguments.required("")?, arguments.rest());
+        let plugin = arguments.required("")?;
+        let terms = arguments.rest();
         let is_list = arguments.flag("wantlist")? || wants_list;
         let ignores_errors = matches!(arguments.or("errors", "strict").text()?, "ignore" | "warn");
         let plugin = match short_name(plugin.text()?) {
@@ -92,7 +93,8 @@ impl Template<'_> {
     }
 
     fn variable_of_environment(&self, term: &str, options: &mut Arguments) -> Outcome {
-        let (evaluation, default) = (&self.scope.evaluation, options.unless_none("default"));
+        let evaluation = &self.scope.evaluation;
+        let default = options.unless_none("default");
         let Some(name) = term.split_whitespace().next() else {
             return invalid("the lookup `env` needs a name");
         };
@@ -120,7 +122,8 @@ impl Template<'_> {
         let wrong = |why: &dyn std::fmt::Display| Fault::Invalid(unreadable(why));
         let dir = evaluation.inventory.context.playbook_dir.as_ref();
         let dir = dir.ok_or_else(|| wrong(&"there are no files here"))?;
-        let (files, path) = (StdFiles::default(), self.expand_home(name));
+        let files = StdFiles::default();
+        let path = self.expand_home(name);
         let in_files =
             Some(dir.join("files").join(&path)).filter(|path| files.kind(path).is_some());
         let bytes =

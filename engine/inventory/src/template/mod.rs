@@ -92,7 +92,8 @@ impl Inventory {
         hosts: &'h [HostName],
         name: &str,
     ) -> Result<Vec<(&'h HostName, Var)>, Problem> {
-        let (mut found, mut problems) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut problems = Vec::new();
         for host in hosts {
             match self.value(host, name) {
                 Ok(var) => found.extend(var.map(|var| (host, var))),
@@ -126,7 +127,8 @@ impl Inventory {
         let (value, state) =
             self.evaluate(&place, false, |evaluation| evaluation.variable(host, name));
         if !state.missing_facts.is_empty() {
-            let (name, hosts) = (place.name, state.missing_facts);
+            let name = place.name;
+            let hosts = state.missing_facts;
             return Err(Problem::new(ProblemKind::NeedsFacts { name, hosts }, place.location));
         }
         Ok(value?.map(|value| var.evaluated(self.with_spelling(host, var, value), state.secrecy)))
@@ -280,7 +282,9 @@ impl Evaluation {
             return self.data(item, &place);
         }
         // A template must find its changes to a list again.
-        let (evaluation, item, kept) = (Rc::clone(self), item.clone(), OnceCell::new());
+        let evaluation = Rc::clone(self);
+        let item = item.clone();
+        let kept = OnceCell::new();
         Ok(Value::Lazy(Rc::new(move || {
             let value = match evaluation.data(&item, &place)? {
                 value @ (Value::List(_) | Value::Map(_)) => kept.get_or_init(|| value).clone(),

@@ -18,7 +18,8 @@ pub struct HostScope {
 impl HostScope {
     /// Ansible's special variables.
     fn special(&self, name: &str) -> Option<Value> {
-        let (inventory, host) = (&self.evaluation.inventory, &self.host);
+        let inventory = &self.evaluation.inventory;
+        let host = &self.host;
         let path = |path: &std::path::Path| Value::from(path.display().to_string());
         Some(match name {
             "inventory_hostname" => host.as_str().into(),
@@ -74,7 +75,8 @@ impl Names for HostScope {
         let own = || {
             self.evaluation.state().read.insert((self.host.clone(), name.to_owned()));
             self.evaluation.inventory.var(&self.host, name)?;
-            let (scope, name) = (self.clone(), name.to_owned());
+            let scope = self.clone();
+            let name = name.to_owned();
             Some(Value::Lazy(Rc::new(move || scope.evaluation.variable(&scope.host, &name))))
         };
         match (self.special(name).or_else(own).or_else(|| self.fact(name)), name) {
@@ -101,7 +103,8 @@ impl Names for HostVars {
     }
 
     fn get(&self, name: &str) -> Outcome<Option<Value>> {
-        let (evaluation, host) = (Rc::clone(&self.0), HostName::new(name));
+        let evaluation = Rc::clone(&self.0);
+        let host = HostName::new(name);
         let exists = self.0.inventory.has_host(&host);
         Ok(exists.then(|| Value::Names(Rc::new(HostScope { evaluation, host }))))
     }

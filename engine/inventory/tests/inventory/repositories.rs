@@ -18,7 +18,8 @@ const ANSWERS: &[u8] = include_bytes!("../oracle/answers.jsonl.gz");
 /// Writes the files, and reads the inventory as a command in that directory would.
 fn open(top: &Path, files: &Value, environment: &Value) -> Inventory {
     for (name, text) in files.as_object().unwrap() {
-        let (path, text) = (top.join(name), text.as_str().unwrap());
+        let path = top.join(name);
+        let text = text.as_str().unwrap();
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, text).unwrap();
         let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };

@@ -43,7 +43,8 @@ fn local_inventory_is_valid() {
 
 #[test]
 fn production_inventories_are_equal_in_ini_and_yaml() {
-    let ((ini, from_ini), (yaml, from_yaml)) = (load_shipped("prod.inv"), load_shipped("prod.yml"));
+    let (ini, from_ini) = load_shipped("prod.inv");
+    let (yaml, from_yaml) = load_shipped("prod.yml");
     assert_eq!(from_ini, from_yaml);
     assert_eq!(from_ini[0].install, Install::Package { version: None });
     for host in ini.hosts() {

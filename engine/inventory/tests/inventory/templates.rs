@@ -31,7 +31,9 @@ fn a_template_gives_the_value_of_ansible_or_an_error() {
         std::env::var_os("TEMPLATES").map_or(ANSWERS.to_vec(), |file| std::fs::read(file).unwrap());
     let text = std::io::read_to_string(flate2::read::GzDecoder::new(&packed[..])).unwrap();
     let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let (mut same, mut refused, mut wrong) = (0, 0, Vec::new());
+    let mut same = 0;
+    let mut refused = 0;
+    let mut wrong = Vec::new();
     for cases in lines[1..].chunks(20) {
         let inventory = inventory(&lines[0], cases);
         for (n, case) in cases.iter().enumerate() {

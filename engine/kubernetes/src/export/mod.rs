@@ -226,7 +226,8 @@ impl<'a> Exporter<'a> {
 
     /// With its owner's old uid, the garbage collector would delete the object.
     fn link_owners(&mut self, object: &Object) {
-        let (mut owners, mut edits) = (Vec::new(), String::new());
+        let mut owners = Vec::new();
+        let mut edits = String::new();
         for owner in object.list("/metadata/ownerReferences") {
             let text = |name: &str| owner[name].as_str().unwrap_or_default();
             let Some(path) = self.paths.get(text("uid")).filter(|_| owner.is_object()) else {
@@ -238,7 +239,8 @@ impl<'a> Exporter<'a> {
                 ));
                 continue;
             };
-            let (mut owner, mark) = (owner.clone(), format!("@UID{}@", owners.len()));
+            let mut owner = owner.clone();
+            let mark = format!("@UID{}@", owners.len());
             edits += &format!(
                 " -e \"s/{mark}/$(kubectl get -f {path} -o 'jsonpath={{.metadata.uid}}')/\""
             );

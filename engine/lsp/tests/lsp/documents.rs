@@ -22,7 +22,8 @@ fn shows_what_a_step_leaves_of_quorum() {
     let guarded = |head: &str, line: &str| {
         runbook(&format!("step \"x\" on {head} {{\n require quorum-safe(members)\n {line}\n }}"))
     };
-    let (restart, stop) = ("service etcd restarted", "service etcd stopped");
+    let restart = "service etcd restarted";
+    let stop = "service etcd stopped";
     let one_at_a_time = "2/3 healthy, can lose 0 · 4/5 healthy, can lose 1";
     for (text, expected) in [
         (guarded("members rolling 1", "reboot within 5m"), one_at_a_time),

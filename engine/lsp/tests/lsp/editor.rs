@@ -145,7 +145,8 @@ impl Editor {
     pub fn highlights(&self) -> Vec<(&str, u64)> {
         let data: Vec<u64> =
             serde_json::from_value(self.ask("semanticTokens/full")["data"].take()).unwrap();
-        let (mut line, mut column) = (0, 0);
+        let mut line = 0;
+        let mut column = 0;
         let decode = |token: &[u64]| {
             line += token[0];
             column = token[1] + if token[0] == 0 { column } else { 0 };

@@ -210,7 +210,8 @@ pub fn check_room(view: &View, size: u64) -> Result<(), NoRoom> {
                 help: "run `recover-nospace.etcdrb` first, but take a backup before: it compacts the history",
             });
         }
-        let (file, used) = (status.db_size.unsigned_abs(), status.db_size_in_use.unsigned_abs());
+        let file = status.db_size.unsigned_abs();
+        let used = status.db_size_in_use.unsigned_abs();
         let quota = view.quota(host).unwrap_or(DEFAULT_QUOTA);
         if (file + size.min(MAX_REQUEST)).max(used + 2 * size) >= quota {
             return Err(NoRoom {

@@ -42,7 +42,8 @@ impl FromStr for KeyName {
     type Err = InvalidKeyName;
 
     fn from_str(text: &str) -> Result<Self, InvalidKeyName> {
-        let (mut key, mut rest) = (Vec::new(), text.as_bytes());
+        let mut key = Vec::new();
+        let mut rest = text.as_bytes();
         loop {
             let (byte, after) = match rest {
                 [] => return Ok(Self(key)),

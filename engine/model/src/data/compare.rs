@@ -71,7 +71,8 @@ fn compare_as_read(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
 }
 
 fn compare_databases(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
-    let (own, theirs) = (&kept.database, &given_up.database);
+    let own = &kept.database;
+    let theirs = &given_up.database;
     if theirs.is_blank() {
         return Comparison::Contains;
     }
@@ -205,7 +206,8 @@ fn tolerated_values(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> usize {
 
 /// Each entry of a log adds at most one revision.
 fn has_skipped_revisions(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> bool {
-    let (own, theirs) = (&kept.database, &given_up.database);
+    let own = &kept.database;
+    let theirs = &given_up.database;
     // The index in a replayed database is that of another log, with another member.
     let is_own_index = own.member_ids.iter().any(|id| theirs.member_ids.contains(id));
     is_own_index && own.revision > theirs.revision.saturating_add_unsigned(own.applied_index)
@@ -242,7 +244,8 @@ fn compare_users(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
 
 /// The database of `given_up` has a write at `revision`, which the kept database hasn't reached.
 fn compare_with_later(kept: &DataCopy<'_>, given_up: &DataCopy<'_>, revision: i64) -> Comparison {
-    let (own, theirs) = (&kept.database, &given_up.database);
+    let own = &kept.database;
+    let theirs = &given_up.database;
     let receipt = given_up.receipt();
     // The revisions that a restore has skipped were never written, so they can't be counted.
     if !kept.is_related(given_up) || receipt.is_some_and(|r| r.revision > own.revision) {

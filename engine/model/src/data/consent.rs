@@ -115,7 +115,8 @@ impl GivenUp {
     /// Whether the copy ends no later than a copy of its cluster that the plan saw. All of its writes
     /// are then older than the restore.
     fn has_seen_end_of(&self, copy: &DataCopy<'_>) -> bool {
-        let (cluster_id, own) = (hex(copy.cluster_id), last_entry(copy));
+        let cluster_id = hex(copy.cluster_id);
+        let own = last_entry(copy);
         let members = self.members.iter().filter(|named| named.cluster_id == cluster_id);
         let mut entries = members.filter_map(|named| named.entry.zip(own));
         let mut backups = self.backups.iter().filter(|named| named.cluster_id == cluster_id);

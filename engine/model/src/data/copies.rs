@@ -31,7 +31,8 @@ impl View {
 
     /// The mount point of a volume that should hold a member's data or log, but isn't mounted.
     pub fn missing_mount(&self, host: &HostName) -> Option<&str> {
-        let (dirs, found) = (self.specs.get(host)?.data_dirs(), self.facts(host)?);
+        let dirs = self.specs.get(host)?.data_dirs();
+        let found = self.facts(host)?;
         let mut dirs = dirs.iter().filter_map(|dir| found.data_dirs.get(dir));
         dirs.find_map(|dir| dir.missing_mount.as_deref())
     }
@@ -227,7 +228,8 @@ impl View {
         host: &'a HostName,
         database: StoredDatabase,
     ) -> DataCopy<'a> {
-        let (status, stored) = (self.cluster.status(host), self.stored_data(host));
+        let status = self.cluster.status(host);
+        let stored = self.stored_data(host);
         let log = stored.and_then(|stored| stored.log.as_ref());
         let id = match status {
             Some(_) if self.is_replica(host) => Some(CopyId::Cluster),
@@ -306,7 +308,8 @@ fn ranked<'a>(view: &View, mut ranked: Vec<DataCopy<'a>>) -> Vec<DataCopy<'a>> {
         // An applied entry is confirmed, so no later term has replaced it.
         let term = data.term().or(held.iter().filter_map(DataCopy::term).max());
         let is_sound = data.host().and_then(|host| view.log_damage(host)).is_none();
-        let (is_own, revision) = (data.base.is_none(), data.database.revision);
+        let is_own = data.base.is_none();
+        let revision = data.database.revision;
         Reverse((replaced, is_own, term, data.index(), revision, data.is_serving, is_sound))
     });
     ranked

@@ -195,7 +195,8 @@ impl<'a> DataCopy<'a> {
         if self.cluster_id != 0 && other.cluster_id != 0 {
             return self.cluster_id == other.cluster_id;
         }
-        let (own, others) = (&self.database.member_ids, &other.database.member_ids);
+        let own = &self.database.member_ids;
+        let others = &other.database.member_ids;
         own.is_empty() || others.is_empty() || others.iter().any(|id| own.contains(id))
     }
 

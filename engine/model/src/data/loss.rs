@@ -220,7 +220,8 @@ impl Loss {
 
     /// Whether the member has neither gained nor lost a write. It may have applied its log.
     pub fn is_unchanged(&self, view: &View) -> bool {
-        let (now, copy) = (Mark::of(&self.host, view), view.held_data(&self.host));
+        let now = Mark::of(&self.host, view);
+        let copy = view.held_data(&self.host);
         let revision = copy.as_ref().map(|copy| copy.database.revision);
         let follows_log = copy.is_some_and(|c| c.log.is_some_and(|log| log.continues(&c.database)));
         self.until.as_ref().is_none_or(|then| {

@@ -65,7 +65,8 @@ pub fn later_readings(
     answers: &BTreeMap<HostName, MemberStatus>,
 ) -> BTreeMap<HostName, LaterReading> {
     let reading = |host: &HostName, own: &MemberStatus| {
-        let (goal, answer) = (committed.get(host)?, answers.get(host)?);
+        let goal = committed.get(host)?;
+        let answer = answers.get(host)?;
         let mut peer_answers = peers(first, own).filter_map(|(peer, _)| answers.get(peer));
         let is_applied = peer_answers.any(|peer| peer.raft_applied_index >= *goal);
         is_applied.then_some(LaterReading::At {

@@ -142,7 +142,8 @@ impl Stake {
     }
 
     fn from_steps(plan: &Plan, numbers: &Range<usize>) -> Option<Self> {
-        let (mut moved, mut started) = (Vec::new(), Vec::new());
+        let mut moved = Vec::new();
+        let mut started = Vec::new();
         for (host, spec) in &plan.members {
             let steps = plan.all_steps().filter(|s| numbers.contains(&s.number));
             let actions = steps

@@ -26,7 +26,9 @@ impl CheckResult {
 /// The verdict of several checks: failures win over unknown results. `all` follows the count if all
 /// passed: `members healthy`.
 pub(super) fn combine(results: Vec<CheckResult>, all: &str) -> Verdict {
-    let (mut failures, mut unknowns, mut first_help) = (Vec::new(), Vec::new(), None);
+    let mut failures = Vec::new();
+    let mut unknowns = Vec::new();
+    let mut first_help = None;
     let count = results.len();
     for result in results {
         match result {

@@ -17,7 +17,8 @@ use crate::units::bytes;
 use crate::view::View;
 
 pub(super) fn present(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
-    let (host, dir) = (&spec.host, &spec.data_dir);
+    let host = &spec.host;
+    let dir = &spec.data_dir;
     match facts.data_dirs.get(dir) {
         Some(found) if found.has_member => CheckResult::Passed,
         Some(found)

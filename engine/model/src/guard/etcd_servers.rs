@@ -39,7 +39,9 @@ pub(super) fn matching(apis: &[HostName], view: &View) -> Verdict {
         return unknown(format!("{} reports no client URL yet", member_text(voter.member, None)));
     }
     voters.sort_by(|a, b| a.member.name.cmp(&b.member.name));
-    let (mut results, mut lines, mut stacked) = (Vec::new(), Vec::new(), 0);
+    let mut results = Vec::new();
+    let mut lines = Vec::new();
+    let mut stacked = 0;
     for host in apis {
         let (source, endpoints) = match configured_endpoints(host, view) {
             Ok(found) => found,

@@ -19,8 +19,11 @@ const CONTAINER: &str = "a run only stops and starts the containers of root's Do
 /// Holds if etcd on every host is installed as the inventory describes it. On hosts in `installs`,
 /// the run writes the unit itself and may replace one that isn't running.
 pub(super) fn matches(members: &[HostName], installs: &[HostName], view: &View) -> Verdict {
-    let (mut rows, mut variables, mut unknowns) = (vec![], vec![], vec![]);
-    let (mut broken, mut foreign) = (vec![], vec![]);
+    let mut rows = vec![];
+    let mut variables = vec![];
+    let mut unknowns = vec![];
+    let mut broken = vec![];
+    let mut foreign = vec![];
     for host in members {
         if view.lacks_own_host(host) {
             broken.extend(unlike_pod(host, view));
@@ -30,7 +33,9 @@ pub(super) fn matches(members: &[HostName], installs: &[HostName], view: &View) 
             unknowns.push(why_unknown(host, view));
             continue;
         };
-        let (spec, facts, running) = (installation.spec, installation.facts, installation.process);
+        let spec = installation.spec;
+        let facts = installation.facts;
+        let running = installation.process;
         if let Some(obstacle) = &facts.container_obstacle {
             return violated_help(format!("`{host}`: {}", obstacle.what), &obstacle.help);
         }
@@ -79,7 +84,8 @@ pub(super) fn matches(members: &[HostName], installs: &[HostName], view: &View) 
 
 /// A script in the image may give etcd another data directory than the pod's definition does.
 fn unlike_pod(host: &HostName, view: &View) -> Option<String> {
-    let (dir, path) = (view.data_dir(host)?, &view.specs.get(host)?.data_dir);
+    let dir = view.data_dir(host)?;
+    let path = &view.specs.get(host)?.data_dir;
     (view.is_led(host) && !dir.is_unreadable && !dir.is_locked).then(|| {
         format!("`{host}` serves, but its etcd doesn't use {path}: set `etcd_data_dir` to its data directory")
     })
@@ -179,7 +185,8 @@ pub(super) fn safe_to_restart(members: &[HostName], view: &View) -> Verdict {
 pub(super) fn foreign_files(files: &[ReplacedFile], view: &View) -> Verdict {
     const SHOWN: usize = 20;
     // Hosts that lose the same line share a row.
-    let (mut rows, mut paths): (Vec<[String; 3]>, Vec<_>) = (Vec::new(), Vec::new());
+    let mut rows: Vec<[String; 3]> = Vec::new();
+    let mut paths: Vec<_> = Vec::new();
     let mut files: Vec<_> = files.iter().collect();
     files.sort_by_key(|file| &file.host);
     let mut exception = "";

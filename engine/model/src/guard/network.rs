@@ -19,7 +19,8 @@ use crate::view::View;
 /// Checks every host against every other host's peer port. A refused connection proves the path as
 /// well as an accepted one.
 pub(super) fn peers_reachable(members: &[HostName], view: &View) -> Verdict {
-    let (mut results, mut refused) = (Vec::new(), 0);
+    let mut results = Vec::new();
+    let mut refused = 0;
     // The hosts that can't connect to each endpoint, for the help text.
     let mut blocked: BTreeMap<(String, &HostName), Vec<String>> = BTreeMap::new();
     let mut unresolved = Vec::new();
@@ -89,8 +90,8 @@ pub(super) fn latency_fits(members: &[HostName], view: &View) -> Verdict {
     let shortest = |flag, default| {
         specs().map(|spec| timing(spec, flag, view).unwrap_or(default)).min().unwrap_or(default)
     };
-    let (heartbeat, election) =
-        (shortest("heartbeat-interval", 100), shortest("election-timeout", 1000));
+    let heartbeat = shortest("heartbeat-interval", 100);
+    let election = shortest("election-timeout", 1000);
     let limit = heartbeat.min(election / 10);
     match (trips.iter().min(), trips.iter().max()) {
         (_, Some((Some(ms), from, to))) if *ms > limit => {

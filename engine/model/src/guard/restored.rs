@@ -31,7 +31,9 @@ pub(super) fn restored_from(members: &[HostName], path: &str, view: &View) -> Ve
     let joined = members.len() - restored.len();
     match (combine(results, "members restored"), restored.first()) {
         (Verdict::Holds { .. }, Some((_, origin))) => {
-            let (count, all, run) = (restored.len(), members.len(), &origin.run);
+            let count = restored.len();
+            let all = members.len();
+            let run = &origin.run;
             let since = match joined {
                 0 => String::new(),
                 joined => format!(", {joined} joined since"),

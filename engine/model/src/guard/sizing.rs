@@ -77,7 +77,8 @@ fn verdict(rows: &[SizingRow], all: &str) -> Verdict {
         })
         .collect()
     };
-    let (short, unknowns) = (with_fit(Fit::Short), with_fit(Fit::Unknown));
+    let short = with_fit(Fit::Short);
+    let unknowns = with_fit(Fit::Unknown);
     let cells: Vec<[String; 5]> = rows.iter().flat_map(cells).collect();
     let table = table(["host", "", "required", "found", "verdict"], &cells);
     if !short.is_empty() {

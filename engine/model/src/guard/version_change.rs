@@ -341,7 +341,8 @@ impl VersionChange<'_> {
             }
             if let Some(removal) = flags::removal(flag, &setting.value, from, to) {
                 let instead = removal.replacement.map(|new| format!(" (now `{new}`)"));
-                let (source, instead) = (&setting.source, instead.unwrap_or_default());
+                let source = &setting.source;
+                let instead = instead.unwrap_or_default();
                 lost.push(format!("`{flag}` in {source} of `{host}`{instead}"));
             }
         }

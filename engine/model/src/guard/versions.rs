@@ -161,7 +161,8 @@ fn version_to_install(spec: &MemberSpec, view: &View) -> Option<Version> {
 }
 
 pub(super) fn no_known_faults(members: &[HostName], view: &View) -> Verdict {
-    let (mut unsafe_versions, mut unknowns) = (BTreeSet::new(), Vec::new());
+    let mut unsafe_versions = BTreeSet::new();
+    let mut unknowns = Vec::new();
     let mut versions = BTreeSet::new();
     let mut help = None;
     for host in members {

@@ -38,7 +38,8 @@ impl View {
         };
         let is_repair = leaving.iter().any(|host| is_stray(&host));
         for host in self.specs.keys().filter(|host| is_repair && is_stray(host)) {
-            let (cause, detail) = (SilentCause::Down, "it runs another cluster".to_owned());
+            let cause = SilentCause::Down;
+            let detail = "it runs another cluster".to_owned();
             let members = &mut view.to_mut().cluster.members;
             members.insert(host.clone(), MemberProbe::Silent { cause, detail });
         }
@@ -58,7 +59,8 @@ impl View {
 
     /// The members that report a leader, if quorum depends on members that didn't answer.
     pub fn unconfirmed_led_members(&self) -> Vec<HostName> {
-        let (seen, mut probes) = (self.quorum(), self.cluster.members.values());
+        let seen = self.quorum();
+        let mut probes = self.cluster.members.values();
         let is_any_silent = probes.any(|probe| matches!(probe, MemberProbe::Silent { .. }));
         if seen.holds() || seen.is_lost() || !is_any_silent {
             return Vec::new();

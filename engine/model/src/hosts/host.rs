@@ -507,7 +507,8 @@ impl MemberSpec {
 
     /// Certificate files on the host, each with its purpose: `server`, `peer` or `CA`.
     pub fn certificate_files(&self) -> Vec<(&'static str, String)> {
-        let (server, peer) = (self.scheme == Scheme::Https, self.peer_scheme() == Scheme::Https);
+        let server = self.scheme == Scheme::Https;
+        let peer = self.peer_scheme() == Scheme::Https;
         let all = [
             (server, "server", "server.crt"),
             (peer, "peer", "peer.crt"),

@@ -188,7 +188,8 @@ impl<'a> Installation<'a> {
     }
 
     fn start_tests(&self, peers: &[DialedPeer<'_>]) -> Vec<HostTest> {
-        let (next, definition) = (self.inspected_settings(), self.definition());
+        let next = self.inspected_settings();
+        let definition = self.definition();
         let mut tests = Vec::new();
         let mut add = |subject, test, files: &[String]| {
             tests.push(HostTest { subject, test, inputs: [files, &definition].concat() });
@@ -350,7 +351,8 @@ pub fn first_start_request(
 /// The tests of one member in an inspection of `hosts`. None if its process wasn't seen.
 pub fn test_request(view: &View, host: &HostName, hosts: &[HostName]) -> Option<TestRequest> {
     let installation = view.installation_on_host(host)?;
-    let (peers, next) = (dialed_peers(view, host, hosts), installation.inspected_settings());
+    let peers = dialed_peers(view, host, hosts);
+    let next = installation.inspected_settings();
     let of_peers = PEER_FILES.iter().filter_map(|flag| tls_file(&next, flag));
     let mut certificates: BTreeSet<_> =
         of_peers.chain(installation.next_server_certificate()).collect();

@@ -85,7 +85,8 @@ impl View {
             .filter(|peer| *peer != host)
             .filter_map(|peer| self.installation_on_host(peer));
         for other in others.filter(|other| other.process.is_some()) {
-            let (peer, demands) = (&other.spec.host, other.inspected_settings());
+            let peer = &other.spec.host;
+            let demands = other.inspected_settings();
             if let Some(refused) =
                 peer_check(self, (peer, &demands), (host, &own)).and_then(|check| refusal(&check))
             {
@@ -119,7 +120,8 @@ fn path_answer(peer: &str, connect: Option<&Connect>) -> Answer {
 }
 
 fn uncovered_address(installation: &Installation<'_>, refusal: Refusal<'_>) -> Option<String> {
-    let (file, host) = (installation.next_server_certificate()?, &installation.spec.host);
+    let file = installation.next_server_certificate()?;
+    let host = &installation.spec.host;
     let certificate = installation.facts.certificates.get(&file)?;
     let refused = refusal(&PeerCheck {
         verifier: host,
@@ -223,7 +225,8 @@ mod tests {
 
     #[test]
     fn a_dropped_setting_is_a_change() {
-        let (data, level) = (("data-dir", "/srv/etcd"), ("log-level", "debug"));
+        let data = ("data-dir", "/srv/etcd");
+        let level = ("log-level", "debug");
         let running = settings(&[data, level, ("initial-cluster-state", "existing")]);
         let answer = |next: &[_]| changes_answer(&running, &settings(next), true);
         assert_eq!(answer(&[data, level]), Answer::Good);

@@ -248,7 +248,8 @@ mod tests {
             ("stopped", Subject::Program, true),
             ("stopped", path("good"), false),
         ] {
-            let (now, members) = (inspection(&[(host, subject, bad())]), [HostName::new(host)]);
+            let now = inspection(&[(host, subject, bad())]);
+            let members = [HostName::new(host)];
             assert_eq!(now.verdict(&members, Some(&before)).holds(), !counts, "{now:?}");
             assert!(!now.verdict(&members, None).holds());
             assert!(now.verdict(&[], None).holds());

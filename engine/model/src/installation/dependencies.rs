@@ -104,7 +104,8 @@ fn rights_at(facts: &HostFacts, path: &str, is_dir: bool, (needed, need): &(Stri
     let mut rights = 0;
     for path in with_real_path(facts, path) {
         for needed in with_real_path(facts, needed) {
-            let (path, needed) = (Path::new(&path), Path::new(&needed));
+            let path = Path::new(&path);
+            let needed = Path::new(&needed);
             if path == needed || *need == Need::Tree && path.starts_with(needed) {
                 rights |= own;
             } else if needed.starts_with(path) {
@@ -243,7 +244,8 @@ impl Installation<'_> {
         let settings = settings.or_else(|| self.running_settings())?;
         let mut all = needs(settings, Some(&self.spec.data_dir));
         all.extend(self.unit_program().map(|etcd| (etcd.to_owned(), Need::AtStart(ENTER))));
-        let (was, is_dir) = (access(before, path), is_directory(after, path));
+        let was = access(before, path);
+        let is_dir = is_directory(after, path);
         let Some(now @ (owner, _, mode)) = access(after, path) else {
             let (needed, _) = all
                 .iter()

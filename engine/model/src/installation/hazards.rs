@@ -30,7 +30,8 @@ impl Hazard {
 
     /// The refusal for these hazards, if there are any.
     pub fn verdict(hazards: &[Self]) -> Option<Verdict> {
-        let (mut whats, mut helps) = (Vec::new(), Vec::new());
+        let mut whats = Vec::new();
+        let mut helps = Vec::new();
         for Self { host, what, help, .. } in hazards {
             whats.push(format!("`{host}`: {what}"));
             if !helps.contains(&help.as_str()) {
@@ -175,7 +176,8 @@ impl Installation<'_> {
         let ms = |flag, default| {
             settings.get(flag).map_or(Some(default), |text| text.parse::<u64>().ok())
         };
-        let (heartbeat, election) = (ms("heartbeat-interval", 100)?, ms("election-timeout", 1000)?);
+        let heartbeat = ms("heartbeat-interval", 100)?;
+        let election = ms("election-timeout", 1000)?;
         let what = format!(
             "etcd wouldn't start with `heartbeat-interval={heartbeat}` and `election-timeout={election}`"
         );
@@ -210,7 +212,8 @@ impl Installation<'_> {
 /// of YAML there. The line may have other settings, so it can't be deleted.
 fn turn_off(flag: &str, source: &str) -> Option<String> {
     let (file, line) = source.rsplit_once(':')?;
-    let (line, name) = (line.parse::<u32>().ok()?, flag.replace('-', "."));
+    let line = line.parse::<u32>().ok()?;
+    let name = flag.replace('-', ".");
     let script = format!(r"{line}{{s/({name}[=:]\W*)\w+/\1false/I;t;s/{flag}/&=false/}}");
     Some(format!("sed -i -E \"{script}\" {} && {RELOAD}", quote(file)))
 }

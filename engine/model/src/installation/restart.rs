@@ -186,7 +186,8 @@ impl PlannedStart {
         let work = steps.flat_map(|s| s.work.iter().map(move |work| (s.number, work)));
         let work = work.filter(|(_, work)| work.host == *host);
         let actions = work.flat_map(|(number, w)| w.actions.iter().map(move |a| (number, a)));
-        let (mut so_far, mut started) = (Self::default(), None);
+        let mut so_far = Self::default();
+        let mut started = None;
         for (number, planned) in actions.filter(|(_, planned)| planned.may_change()) {
             match &planned.action {
                 Action::WriteFile { path, .. } | Action::Line { path, .. } => {
@@ -220,7 +221,8 @@ impl PlannedStart {
                 "`{host}` runs etcd {runs}, but the run installed {planned}: its service starts another program; make it start the installed one"
             ));
         }
-        let (running, planned) = (installation.running_settings()?, installation.start_settings());
+        let running = installation.running_settings()?;
+        let planned = installation.start_settings();
         let (flag, setting) = planned.iter().find(|(flag, setting)| {
             let file = setting.source.rsplit_once(':').map(|(path, _)| file_name(path));
             let actual = running.get(flag);

@@ -104,7 +104,8 @@ impl Installation<'_> {
     }
 
     fn has_file(&self, path: &str) -> bool {
-        let (spec, path) = (self.spec, Path::new(path));
+        let spec = self.spec;
+        let path = Path::new(path);
         let mut own = spec.data_dirs();
         own.extend([spec.config.clone(), spec.pki_dir.clone(), spec.run_dir()]);
         own.extend(spec.settings_files.iter().cloned());

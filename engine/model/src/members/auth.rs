@@ -325,7 +325,8 @@ mod tests {
     fn an_excerpt_judges_and_undoes_each_change_like_the_whole_state() {
         let mut changes = vec![AuthChange::Enable];
         for name in ["a", ROOT] {
-            let (user, role) = (|| name.to_owned(), || name.to_owned());
+            let user = || name.to_owned();
+            let role = || name.to_owned();
             let permission = |permission| AuthChange::SetPermission {
                 role: role(),
                 keys: KeyRange::of_prefix(b"/"),

@@ -96,7 +96,8 @@ impl View {
     pub fn explain_silence(&mut self, host: &HostName, answer: Option<&HostFacts>) {
         let explained = || {
             let (cause, detail) = unexplained(self, host)?;
-            let (spec, facts) = (self.specs.get(host)?, answer.or(self.facts(host))?);
+            let spec = self.specs.get(host)?;
+            let facts = answer.or(self.facts(host))?;
             explain(cause, detail, spec, facts, self)
         };
         if let Some((cause, detail)) = explained() {
@@ -241,7 +242,8 @@ fn explain(
     if facts.log.leaderless.contains(&process.pid) && (is_closed || cause == SilentCause::Timeout) {
         return Some((SilentCause::NoLeader, WAITS_FOR_LEADER.to_owned()));
     }
-    let (pid, port) = (process.pid, spec.client_port);
+    let pid = process.pid;
+    let port = spec.client_port;
     let seen = match listener {
         Some(_) => {
             format!("etcd (process {pid}) listens on port {port}")

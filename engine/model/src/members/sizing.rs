@@ -156,7 +156,8 @@ pub fn rows(spec: &MemberSpec, facts: &HostFacts, size: SizeClass) -> Vec<Sizing
         0 => Fit::Unknown,
         _ => Fit::of(found >= required),
     };
-    let (cores, memory) = (facts.cores, facts.memory_bytes);
+    let cores = facts.cores;
+    let memory = facts.memory_bytes;
     vec![
         row(
             "cores",

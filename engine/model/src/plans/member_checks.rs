@@ -293,7 +293,8 @@ impl Plan {
     }
 
     fn promise(&self) -> Promise {
-        let (mut promise, mut in_outage) = (Promise::EveryMember, false);
+        let mut promise = Promise::EveryMember;
+        let mut in_outage = false;
         for item in &self.items {
             let ensures = match item {
                 PlanItem::OutageBegins { .. } | PlanItem::OutageEnds => {

@@ -44,7 +44,8 @@ impl Plan {
         actions: impl Iterator<Item = &'a Action>,
     ) -> Option<MemberChange> {
         let member = self.members.get(host)?;
-        let (mut stops_at, mut last) = (None, None);
+        let mut stops_at = None;
+        let mut last = None;
         for (index, action) in actions.enumerate() {
             let state = match action.service_state() {
                 Some((unit, state)) if unit == member.unit => state,
@@ -141,7 +142,9 @@ impl Plan {
 
     pub fn step_quorums(&self) -> Vec<StepQuorum<'_>> {
         let mut down = BTreeSet::from_iter(&self.forecast.not_voting);
-        let (mut all, mut before, mut in_outage) = (Vec::new(), self.quorum_before, false);
+        let mut all = Vec::new();
+        let mut before = self.quorum_before;
+        let mut in_outage = false;
         for item in &self.items {
             match item {
                 PlanItem::Step(step) if step.skipped.is_none() => {
@@ -193,7 +196,8 @@ impl Plan {
             Strategy::Rolling { batch } => batch,
             Strategy::RollingQuorumSafe => before.can_lose(),
         };
-        let (mut healthy, mut dips) = (before.healthy, Vec::new());
+        let mut healthy = before.healthy;
+        let mut dips = Vec::new();
         for batch in changes.chunks(size.max(1)) {
             for (host, change) in batch {
                 if change.stops_at.is_some() && down.insert(host) && healthy > 0 {

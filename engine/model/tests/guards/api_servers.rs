@@ -123,7 +123,9 @@ fn unclear_endpoints_are_unknown() {
 
 #[test]
 fn a_stacked_api_server_may_name_only_its_own_member() {
-    let (one, two, three) = (url(1), url(2), url(3));
+    let one = url(1);
+    let two = url(2);
+    let three = url(3);
     let guard = guard_for(&["etcd1", "etcd2"]);
     let stacked = [("etcd1", &["https://127.0.0.1:2379"][..]), ("etcd2", &[two.as_str()])];
     let view = api_servers(&stacked);
@@ -165,7 +167,10 @@ fn a_stacked_api_server_may_name_only_its_own_member() {
 
 #[test]
 fn shows_the_flag_to_set_on_each_host() {
-    let (one, two, three, gone) = (url(1), url(2), url(3), url(9));
+    let one = url(1);
+    let two = url(2);
+    let three = url(3);
+    let gone = url(9);
     let view = api_servers(&[
         ("etcd1", &["https://127.0.0.1:2379", &two]),
         ("master-a", &[&three, &gone, &one]),

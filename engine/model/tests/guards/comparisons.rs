@@ -74,7 +74,8 @@ impl Described {
     }
 
     fn apply(&mut self, word: &str) {
-        let (database, log) = (&mut self.database, self.log.as_mut());
+        let database = &mut self.database;
+        let log = self.log.as_mut();
         let users = database.users.as_mut().unwrap();
         match word {
             "compacted" => drop(database.last_writes.as_mut().unwrap().drain(..3)),
@@ -111,7 +112,8 @@ impl Described {
         let wanted = database.search_for(other.database.writes()).writes;
         let found = wanted.into_iter().filter_map(|w| Some((w.clone(), self.presence(&w)?)));
         database.found.writes = found.collect();
-        let (log, applied) = (self.log.as_ref(), database.applied_index);
+        let log = self.log.as_ref();
+        let applied = database.applied_index;
         DataCopy {
             source: Source::Snapshot,
             id: (!self.text.contains("unread")).then(|| CopyId::File(self.text.into())),
@@ -135,7 +137,8 @@ fn compare_described(kept: &Described, other: &Described, keys: Option<KeyEviden
 
 #[test]
 fn all_pairs() {
-    let (copies, mut text) = (COPIES.map(Described::new), String::new());
+    let copies = COPIES.map(Described::new);
+    let mut text = String::new();
     for kept in &copies {
         let mut results = std::collections::BTreeMap::<_, Vec<_>>::new();
         for other in copies.iter().filter(|other| other.text != kept.text) {

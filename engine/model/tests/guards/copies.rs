@@ -40,7 +40,8 @@ fn writes_decide_and_not_revisions() {
 fn with_logs(logs: [StoredLog; 3]) -> runbook_model::view::View {
     let mut view = three(all_down);
     for (n, log) in (1..).zip(logs) {
-        let (database, log) = (Some(Ok(database("a"))), Some(log));
+        let database = Some(Ok(database("a")));
+        let log = Some(log);
         view.stored.insert(host(n), Ok(StoredData { database, log, ..StoredData::default() }));
     }
     view
@@ -54,7 +55,8 @@ fn only_a_later_leader_drops_unconfirmed_entries() {
         (log("abxyz", 3, 5), log("abcd", 2, 3), "other history"),
     ];
     for (kept, given_up, expected) in cases {
-        let (view, hosts) = (with_logs([kept, given_up, log("a", 2, 1)]), all(2));
+        let view = with_logs([kept, given_up, log("a", 2, 1)]);
+        let hosts = all(2);
         let found =
             compare(&view.usable_data(&hosts[0]).unwrap(), &view.held_data(&hosts[1]).unwrap());
         assert_eq!(kind(&found), expected);
@@ -65,7 +67,8 @@ fn only_a_later_leader_drops_unconfirmed_entries() {
 fn a_start_is_a_risk_only_if_a_majority_lacks_confirmed_writes() {
     for (second, commit, gaps) in [("abc", 3, 0), ("a", 1, 0), ("a", 3, 1)] {
         let view = with_logs([log("a", 2, 1), log(second, 2, 1), log("abc", 2, commit)]);
-        let (hosts, kept) = (all(3), Kept::Elected);
+        let hosts = all(3);
+        let kept = Kept::Elected;
         assert_eq!(Stake { hosts, kept }.gaps(&view).len(), gaps, "{second}, {commit}");
     }
 }
@@ -110,7 +113,8 @@ fn an_unreadable_disk_only_blocks_a_replacement_if_the_cluster_is_empty() {
         let mut view = three(|view| stop(view, 3));
         (1..=2).for_each(|n| status(&mut view, n).revision = revision);
         view.stored.insert(host(3), Err("input/output error".to_owned()));
-        let (hosts, kept) = (vec![host(3)], Kept::Others);
+        let hosts = vec![host(3)];
+        let kept = Kept::Others;
         let gap = &Stake { hosts, kept }.gaps(&view)[0];
         assert_eq!((gap.is_unknown(), gap.needs_consent), (true, needs_consent));
     }

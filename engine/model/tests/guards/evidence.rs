@@ -40,7 +40,8 @@ fn a_higher_revision_needs_keys_in_common() {
         (1000, 1, 0, 0, "other history"),
         (1000, 2, 0, 0, "contains"),
     ] {
-        let (mut view, mut later) = (three(all_down), compacted("abcdef"));
+        let mut view = three(all_down);
+        let mut later = compacted("abcdef");
         later.revision += bump;
         put_disk(&mut view, 1, later, None);
         put_disk(&mut view, 2, compacted("ab"), None);
@@ -78,7 +79,8 @@ fn only_a_working_cluster_replaces_a_member_without_proof() {
     {
         put_disk(&mut view, 1, compacted("abcdef"), None);
         put_disk(&mut view, 3, database("ab"), None);
-        let (hosts, kept) = (vec![host(3)], Kept::Others);
+        let hosts = vec![host(3)];
+        let kept = Kept::Others;
         let gap = &Stake { hosts, kept }.gaps(&view)[0];
         assert_eq!((gap.is_unknown(), gap.needs_consent), (true, needs_consent));
     }
@@ -133,7 +135,8 @@ fn backup(id: &str, revision: i64) -> KnownBackup {
 /// After a restore whose plan saw one backup, and `abc` on the first host.
 fn restored(reached: usize) -> View {
     let mut before = three(all_down);
-    let (hosts, kept) = (all(reached), Kept::Snapshot { path: None });
+    let hosts = all(reached);
+    let kept = Kept::Snapshot { path: None };
     before.hosts.retain(|host, _| hosts.contains(host));
     before.backups.push(backup("2", 3));
     put_old_disk(&mut before, 1, "abc");
@@ -154,7 +157,8 @@ fn a_restore_gives_up_only_the_disks_that_it_named() {
         ("an absent majority that stopped", 1, "ab", true),
         ("an absent majority that may have gone on", 1, "abcd", false),
     ] {
-        let (mut view, hosts) = (restored(reached), all(3));
+        let mut view = restored(reached);
+        let hosts = all(3);
         put_old_disk(&mut view, 3, keys);
         let [cluster, old] = [0, 2].map(|at| view.held_data(&hosts[at]).unwrap());
         assert_eq!(cluster.supersedes(&old), expected, "{case}");
@@ -176,7 +180,8 @@ fn a_loss_says_if_a_restore_has_already_given_the_data_up() {
 
 #[test]
 fn a_restore_gives_up_only_the_backups_that_it_named() {
-    let (mut view, first) = (restored(3), host(1));
+    let mut view = restored(3);
+    let first = host(1);
     let backups = [("2", 3), ("1", 2), ("3", 4), ("1", 4), ("3", 9)];
     view.backups = backups.map(|(id, revision)| backup(id, revision)).into();
     let cluster = view.held_data(&first).unwrap();
@@ -190,7 +195,8 @@ fn a_restore_records_how_far_each_copy_was() {
     let old_log = StoredLog { cluster_id: OLD_CLUSTER, ..log("abc", 2, 3) };
     put_disk(&mut view, 3, database("ab"), Some(old_log));
     cut_off(&mut view, 2);
-    let (hosts, kept) = (vec![host(1), host(3)], Kept::Snapshot { path: None });
+    let hosts = vec![host(1), host(3)];
+    let kept = Kept::Snapshot { path: None };
     let record = GivenUp::from_stake(&Stake { hosts, kept }, &view);
     let members = record.members.iter();
     let members: Vec<_> = members.map(|m| (&*m.cluster_id, m.revision, m.entry)).collect();
@@ -201,7 +207,8 @@ fn a_restore_records_how_far_each_copy_was() {
 
 #[test]
 fn a_restore_without_a_record_gives_up_the_backups_before_it() {
-    let (mut view, first) = (healthy_cluster(3), host(1));
+    let mut view = healthy_cluster(3);
+    let first = host(1);
     facts(&mut view, 1).data_dirs.get_mut(DATA).unwrap().restored_s = Some(100);
     // The clocks may differ by two seconds.
     for (taken_s, is_given_up) in [(102, true), (103, false)] {
@@ -214,7 +221,8 @@ fn a_restore_without_a_record_gives_up_the_backups_before_it() {
 #[test]
 fn a_restore_does_not_give_up_what_an_absent_host_wrote_afterwards() {
     for (started_s, is_given_up) in [(101, true), (102, false)] {
-        let (mut view, hosts) = (restored(2), all(3));
+        let mut view = restored(2);
+        let hosts = all(3);
         facts(&mut view, 1).data_dirs.get_mut(DATA).unwrap().restored_s = Some(100);
         let mut old_log = log("a", 2, 1);
         let write = LoggedWrite { request: (started_s * 1000) << 8, ..old_log.writes[0] };
@@ -231,7 +239,8 @@ fn either_a_named_log_or_a_named_backup_shows_that_an_absent_majority_stopped() 
     for (keys, has_log, expected) in
         [("abc", true, true), ("ab", false, true), ("abc", false, false)]
     {
-        let (mut view, hosts) = (restored(1), all(3));
+        let mut view = restored(1);
+        let hosts = all(3);
         let old_log =
             StoredLog { cluster_id: OLD_CLUSTER, ..log(if has_log { keys } else { "" }, 2, 0) };
         // Another write at the same position, so that it isn't the copy that the plan named.

@@ -84,7 +84,8 @@ fn snapshot_file() -> Kept {
 }
 
 fn survivor(path: &str) -> Kept {
-    let (host, path) = (host(2), path.to_owned());
+    let host = host(2);
+    let path = path.to_owned();
     Kept::Survivor { host, path }
 }
 
@@ -121,7 +122,8 @@ fn a_start_before_a_move_begins_a_new_stage() {
 
 #[test]
 fn each_stake_reads_what_it_compares() {
-    let (specs, quick) = (healthy_cluster(3).specs, DiskReading::QUICK_BYTES);
+    let specs = healthy_cluster(3).specs;
+    let quick = DiskReading::QUICK_BYTES;
     for (stake, replicas, bytes, is_chosen, file) in [
         (stake(&[1], Kept::Others), false, u64::MAX, false, None),
         (stake(&[1, 2, 3], Kept::Others), true, u64::MAX, false, None),
@@ -277,7 +279,8 @@ fn an_unreadable_disk_only_goes_if_the_plan_said_so() {
         (None, Some(Mark::default()), false),
         (Some("1 revision"), Some(seen), false),
     ] {
-        let (host, lacks) = (host(1), lacks.map(str::to_owned));
+        let host = host(1);
+        let lacks = lacks.map(str::to_owned);
         let loss = Loss { is_read_in_run: false, host, lacks, until };
         assert_eq!(loss.still_holds(&view), holds, "{loss:?}");
     }

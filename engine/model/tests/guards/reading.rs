@@ -104,7 +104,8 @@ fn an_empty_directory_is_only_read_if_data_may_be_hidden() {
 #[test]
 fn replicas_are_read_if_a_directory_is_ahead_of_them() {
     for (keys, expected) in [("abcdefghi", "---"), ("abcdefghij", "hhh")] {
-        let (mut view, path) = (healthy_cluster(3), format!("{DATA}.bak"));
+        let mut view = healthy_cluster(3);
+        let path = format!("{DATA}.bak");
         let stored = Ok(disk(database(keys), None));
         view.directories.insert((host(1), path), stored);
         assert_eq!(reads(&view, DiskReading::Quick, false), expected);
@@ -119,7 +120,8 @@ fn data_that_an_unfinished_run_has_moved_is_held_but_not_usable() {
         facts(view, 3).last_run =
             Some(Box::new(RunSummary { run: "r7".into(), ..RunSummary::default() }));
     };
-    let (mut view, third) = (three(all_down), host(3));
+    let mut view = three(all_down);
+    let third = host(3);
     moved(&mut view);
     view.stored.insert(host(3), Ok(disk(database("a"), None)));
     assert_eq!(view.stranded_dir(&third), Some("/var/lib/etcd.r7"));
@@ -155,7 +157,8 @@ fn a_member_that_differs_is_no_replica() {
         |view| status(view, 3).hash.as_mut().unwrap().hash = 8,
     ];
     for change in changes {
-        let (view, hosts) = (three(change), all(3));
+        let view = three(change);
+        let hosts = all(3);
         let ids: Vec<_> = view.held_copies().map(|copy| copy.id.unwrap()).collect();
         let third = CopyId::Member(host(3));
         assert_eq!(ids, [CopyId::Cluster, CopyId::Cluster, third]);
@@ -222,14 +225,16 @@ fn only_whole_databases_with_the_same_compaction_are_hashed() {
     let compacted = StoredDatabase { compact_revision: 2, ..database("a") };
     view.stored.insert(host(3), Ok(disk(compacted, None)));
     assert!(revisions(&view, DATA).is_empty());
-    let (members, chosen) = (all(3), all(1));
+    let members = all(3);
+    let chosen = all(1);
     let text = "the newest of all that could be read; its older keys couldn't be compared with the keys of `etcd3`";
     expect(&Guard::FurthestAhead { members, chosen }, &view, "holds", text);
 }
 
 #[test]
 fn large_databases_are_not_compared() {
-    let (mut view, size) = (three(all_down), 100);
+    let mut view = three(all_down);
+    let size = 100;
     for (n, keys) in [(1, "abc"), (2, "a")] {
         let mut found = StoredDatabase { size, ..database(keys) };
         found.last_writes.as_mut().unwrap().drain(..keys.len() - 1);
@@ -242,7 +247,8 @@ fn large_databases_are_not_compared() {
 #[test]
 fn a_log_without_a_database_is_replayed_onto_the_newest_one() {
     let only_log = StoredData { log: Some(log("abcd", 2, 4)), ..StoredData::default() };
-    let (mut view, first) = (three(all_down), host(1));
+    let mut view = three(all_down);
+    let first = host(1);
     view.stored.insert(host(1), Ok(only_log));
     let replay = |view: &View| {
         let copy = view.usable_data(&first).unwrap();
@@ -263,7 +269,8 @@ fn a_log_without_a_database_is_replayed_onto_the_newest_one() {
     view.stored.insert(host(2), Ok(second));
     assert_eq!(replay(&view), ("b.db".into(), file, 3));
     view.stored.insert(host(2), Ok(disk(database("ab"), None)));
-    let (base, id) = (ReplayBase::Member { host: host(2) }, CopyId::Disk(host(2)));
+    let base = ReplayBase::Member { host: host(2) };
+    let id = CopyId::Disk(host(2));
     assert_eq!(replay(&view), (base.to_string(), Some(id), 2));
 }
 
@@ -320,7 +327,8 @@ fn a_snapshot_is_a_copy_of_its_cluster() {
 
 #[test]
 fn a_sound_log_wins_among_equal_copies() {
-    let (mut view, hosts) = (three(all_down), all(3));
+    let mut view = three(all_down);
+    let hosts = all(3);
     for (n, keys, damage) in [(1, "a", None), (2, "ab", Some("torn")), (3, "ab", None)] {
         let own_log = StoredLog { damage: damage.map(str::to_owned), ..log(keys, 2, 1) };
         let stored = disk(database(keys), Some(own_log));
@@ -330,7 +338,8 @@ fn a_sound_log_wins_among_equal_copies() {
     let ranked = newest_data(&view, &hosts);
     let ranked: Vec<_> = ranked.iter().map(|copy| copy.source.to_string()).collect();
     assert_eq!(ranked, ["`etcd3`", "`etcd2`", "`etcd1`"]);
-    let (members, chosen) = (all(3), all(1));
+    let members = all(3);
+    let chosen = all(1);
     let verdict = runbook_model::guard::evaluate(&Guard::FurthestAhead { members, chosen }, &view);
     assert_eq!(verdict.help(), Some("choose `etcd3`"));
 }

@@ -27,7 +27,8 @@ fn guards() -> Vec<(&'static str, Guard)> {
         inventory-matches chosen all-serving no-corruption version-runs same-version \
         no-known-faults upgradable downgradable members-startable data-fits writable fits-size \
         fsync-within revision-bumps peers-reachable etcd-servers-match old-voters-stopped";
-    let (hosts, third) = (all(3), [host(3)]);
+    let hosts = all(3);
+    let third = [host(3)];
     let mut json = json!({
         "members": hosts, "hosts": hosts, "apis": third, "watchers": third, "installs": third,
         "stopping": third, "leaving": third, "joining": third, "chosen": third, "host": host(3),
@@ -230,7 +231,8 @@ const OUTAGES: &[State] = &[
     ("etcd2 has a hidden etcd", |v| facts(v, 2).etcd_processes.push(EtcdProcess::default())),
     ("the same without root", |v| { facts(v, 2).etcd_processes.push(EtcdProcess::default()); facts(v, 2).user = "ops".into() }),
     ("an engine doesn't respond", |v| {
-        let (what, help) = ("docker doesn't respond".into(), "start it".into());
+        let what = "docker doesn't respond".into();
+        let help = "start it".into();
         facts(v, 2).container_obstacle = Some(ContainerObstacle { what, help, explains_silence: false });
     }),
 ];
@@ -278,7 +280,8 @@ fn quorum_line(view: &View) -> String {
 
 /// For each state, the verdicts that differ from those on the cluster before.
 fn changed_verdicts(before: &View, states: &[State]) -> String {
-    let (guards, mut text) = (guards(), String::new());
+    let guards = guards();
+    let mut text = String::new();
     for (state, change) in states {
         let mut view = before.clone();
         change(&mut view);

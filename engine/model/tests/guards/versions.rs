@@ -118,7 +118,8 @@ fn downgrades_go_down_one_minor_version_at_a_time() {
 #[test]
 fn members_that_are_recorded_as_removed_cannot_start_from_3_6_on() {
     let check = |view: &View, version: &str| {
-        let (path, versions) = ("a.db".to_owned(), vec![version.to_owned()]);
+        let path = "a.db".to_owned();
+        let versions = vec![version.to_owned()];
         evaluate(&Guard::MembersStartable { path, versions }, view)
     };
     let mut view = running("3.5.36");

@@ -121,7 +121,8 @@ fn answering_members_in(color: &str) -> String {
 #[runbook_test::needs(tools)]
 #[test]
 fn answering_members_are_green_only_with_quorum() {
-    let (green, red) = (answering_members_in("green"), answering_members_in("red"));
+    let green = answering_members_in("green");
+    let red = answering_members_in("red");
     let mut tests = Vec::new();
     for (members, quorum) in [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3)] {
         for up in 0..=members {

@@ -55,7 +55,8 @@ impl AlertCase {
 
     /// Counts the label sets for which the alert fires; `selector` chooses some of them.
     fn firing_count(&self, selector: &str) -> String {
-        let (name, severity) = (&self.alert, self.alert().severity.name());
+        let name = &self.alert;
+        let severity = self.alert().severity.name();
         format!(
             "count(ALERTS{{alertname=\"{name}\", severity=\"{severity}\", alertstate=\"firing\"{selector}}})"
         )

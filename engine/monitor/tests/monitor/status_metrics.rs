@@ -88,7 +88,8 @@ fn issue_certificates(
     ensure(&pki, NOW).unwrap();
     let layout = Layout::new(dir);
     let facts = |spec: &MemberSpec| {
-        let (server, peer) = (layout.server(&spec.name).cert, layout.peer(&spec.name).cert);
+        let server = layout.server(&spec.name).cert;
+        let peer = layout.peer(&spec.name).cert;
         let files: Vec<_> = spec.certificate_files().into_iter().map(|(_, path)| path).collect();
         let texts = [server, peer, layout.ca().cert];
         let texts = texts.map(|path| std::fs::read_to_string(path).unwrap());
@@ -173,7 +174,8 @@ fn reads_certificates_of_silent_members_from_files() {
             "runbook_etcd_certificate_not_after_timestamp_seconds{{cluster=\"etcd\",{member}certificate=\"{certificate}\"}} {at}"
         )
     };
-    let (one, two) = ("member=\"etcd1\",", "member=\"etcd2\",");
+    let one = "member=\"etcd1\",";
+    let two = "member=\"etcd2\",";
     let lines = [
         expiry(one, "server", NOW + 20 * DAY),
         expiry(one, "peer", NOW + 20 * DAY),
@@ -194,7 +196,8 @@ fn reads_certificates_of_silent_members_from_files() {
 /// An old CA in the same file would raise an alert forever.
 #[test]
 fn reports_the_ca_that_issued_the_certificates() {
-    let (dir, old) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let old = tempfile::tempdir().unwrap();
     let specs = three_members();
     let mut view = serving_view(specs.clone(), |_, _| {});
     let pki = PkiSpec {

@@ -134,7 +134,8 @@ async fn offer_certificates(
         if let Some(candidates) = candidates
             && (borrows_one || lacks_certificates(view, host).is_some())
         {
-            let (world, spec) = (world.clone(), spec.clone());
+            let world = world.clone();
+            let spec = spec.clone();
             tasks.spawn(async move {
                 let found = world.find_client_certificate(&spec, candidates).await;
                 Some((spec.host, found.ok()??))
@@ -157,7 +158,8 @@ async fn offer_certificates(
 
 /// Asks once, however often a command looks at the cluster. Without a terminal, says what to set.
 fn may_use(host: &HostName, files: &CertificateFiles, context: &Context) -> bool {
-    let (cert, key) = (escape(&files.cert), escape(&files.key));
+    let cert = escape(&files.cert);
+    let key = escape(&files.key);
     *context.cluster.may_use_host_certificate.get_or_init(|| {
         if !context.ui.can_confirm() {
             context.inform(format!(

@@ -59,7 +59,8 @@ fn find_host(
     inventory: &Inventory,
     options: &ConnectionOptions,
 ) -> Result<HostName, Failure> {
-    let (name, hosts) = (path.host.trim_matches(['[', ']']), inventory.hosts());
+    let name = path.host.trim_matches(['[', ']']);
+    let hosts = inventory.hosts();
     if let Some(host) = hosts.iter().find(|host| host.as_str() == name) {
         return Ok(host.clone());
     }

@@ -47,7 +47,8 @@ pub(crate) async fn read(
         let (backups, _) = backups::of_cluster(cluster, context)?;
         return Ok(backups.choose(wanted, Timestamp::now())?.backup.known());
     }
-    let (path, keys) = (with_host_name(&name, view), world.backup_keys());
+    let path = with_host_name(&name, view);
+    let keys = world.backup_keys();
     let inventory = inventories::read(&cluster.inventory, context)?;
     let ClusterRequest { group, connection, .. } = cluster;
     host_snapshots::fetch(&path, keys, &inventory, group, connection, context).await?;

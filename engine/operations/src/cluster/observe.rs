@@ -165,7 +165,8 @@ async fn observe_hosts(
     mut snapshot: Option<&str>,
     context: &Context,
 ) -> Result<Observed, Failure> {
-    let (mut cluster, is_list) = (request.clone(), is_list(&request.inventory, context));
+    let mut cluster = request.clone();
+    let is_list = is_list(&request.inventory, context);
     let mut inventory = read(&request.inventory, context)?;
     let hosts = chosen_hosts(request, &inventory)?;
     let is_limited = hosts.len() < group_hosts(&inventory, &request.group)?.len();

@@ -185,7 +185,8 @@ fn salvage_directory(
 ) -> Result<SalvagedDirectory, Failure> {
     let absolute =
         |path: &Path| path.canonicalize().map_err(|error| cannot_salvage(dir, &error, HELP));
-    let (host, etcd) = (HostName::new("localhost"), || "etcd".to_owned());
+    let host = HostName::new("localhost");
+    let etcd = || "etcd".to_owned();
     let data_dir = absolute(dir)?.to_string_lossy().into_owned();
     let scratch = absolute(scratch)?;
     let no_links = |error: io::Error| {

@@ -19,7 +19,8 @@ pub fn read(request: &ClusterRequest, context: &Context) -> Result<StatefulSet, 
     let mut cluster =
         Cluster::open(Target::hosts(&inventory, inventory.hosts()), &request.connection, context)?;
     let (_, connection) = cluster.connections.pop_first().unwrap_or_default();
-    let (name, limit_s) = (&connection.address, connection.connect_timeout_s);
+    let name = &connection.address;
+    let limit_s = connection.connect_timeout_s;
     let Some(options) = connection.kubectl else {
         return Err(Failure::usage("only kubectl reaches a StatefulSet", "leave out -c"));
     };

@@ -141,7 +141,8 @@ impl Context {
         &self,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let (work, mut result) = (Box::pin(work), None);
+        let work = Box::pin(work);
+        let mut result = None;
         self.cluster.runtime.block_on(Box::pin(async { result = Some(work.await) }))?;
         result.unwrap_or_else(|| {
             Err(Failure::with_message(exit::INTERNAL, "the work didn't finish", None))

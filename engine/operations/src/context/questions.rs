@@ -16,7 +16,8 @@ struct Answers(Mutex<BTreeMap<String, SecretText>>);
 impl Context {
     /// Asks each question only once: a command may connect many times. None without a terminal.
     pub(crate) fn secrets(&self) -> Option<AskSecret> {
-        let (ui, answers) = (Arc::clone(&self.ui), self.shared::<Answers>());
+        let ui = Arc::clone(&self.ui);
+        let answers = self.shared::<Answers>();
         let ask = AskSecret::new(move |prompt| {
             let mut answers = lock(&answers.0);
             if !answers.contains_key(prompt) {

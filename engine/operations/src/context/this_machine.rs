@@ -82,7 +82,8 @@ mod tests {
     #[test]
     fn a_link_is_no_directory_for_sockets() {
         let dir = tempfile::tempdir().unwrap();
-        let (own, link) = (dir.path().join("own"), dir.path().join("link"));
+        let own = dir.path().join("own");
+        let link = dir.path().join("link");
         assert!(claim_dir(&own) && claim_dir(&own));
         std::os::unix::fs::symlink(own, &link).unwrap();
         assert!(!claim_dir(&link));

@@ -62,7 +62,8 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Works on `count` items at once.
 /// The results are in the order of the items, which is also the order in which they start.
 pub fn map<I: Sync, T: Send>(count: usize, items: &[I], work: impl Fn(&I) -> T + Sync) -> Vec<T> {
-    let (next, results) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
+    let next = AtomicUsize::new(0);
+    let results = Mutex::new(BTreeMap::new());
     let take_items = || {
         loop {
             let at = next.fetch_add(1, Ordering::Relaxed);

@@ -50,7 +50,8 @@ pub fn back_up_fleet(
     let spread_s = request.spread_s;
     fleet.clusters.sort_by_key(|c| delay(&c.name, spread_s));
     context.watch_interrupt()?;
-    let (started, ids) = (Instant::now(), Mutex::default());
+    let started = Instant::now();
+    let ids = Mutex::default();
     Ok(fleet.workers.map(&fleet.clusters, |cluster| {
         while started.elapsed() < delay(&cluster.name, spread_s) && !context.is_interrupted() {
             std::thread::sleep(Duration::from_millis(100));

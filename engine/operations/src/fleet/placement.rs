@@ -14,7 +14,8 @@ pub fn placement(
     group: &str,
 ) -> Result<(Option<i64>, BTreeSet<String>), Failure> {
     let hosts = inventory.hosts_of(group).unwrap_or_default();
-    let (mut stages, mut domains) = (BTreeSet::new(), BTreeSet::new());
+    let mut stages = BTreeSet::new();
+    let mut domains = BTreeSet::new();
     let values = |name| {
         let values = inventory.values(&hosts, name);
         values.map_err(|problem| Failure::new(exit::BAD_INPUT, problem))

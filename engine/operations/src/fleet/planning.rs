@@ -109,7 +109,8 @@ impl FleetRequest<'_> {
         let mut planned = PlannedFleet::new(self.empty_plan(&checked, context));
         planned.plan.skipped = self.take_skipped(&mut fleet)?;
         let outcomes = fleet.each(|cluster, context| self.plan_cluster(cluster, context));
-        let (mut runs, mut seen) = (BTreeMap::new(), DistinctClusters::default());
+        let mut runs = BTreeMap::new();
+        let mut seen = DistinctClusters::default();
         for outcome in outcomes {
             context
                 .ui
@@ -204,7 +205,8 @@ impl FleetRequest<'_> {
         let (stage, failure_domains) = placement(&inputs.inventory, &cluster.request.group)?;
         let planned = plan_request(&request, &inputs, Purpose::Survey, context)?;
         let unfinished = planned.unfinished_run(context)?;
-        let (plan, id) = (&planned.plan, ClusterIdentity::of(&planned.view));
+        let plan = &planned.plan;
+        let id = ClusterIdentity::of(&planned.view);
         check_ready(&planned, cluster, &inputs, context)?;
         if self.valid_ms.is_none() && plan.forecast.is_certain_to_stop {
             let why = "a guard would stop the run halfway; this cluster's own plan shows where";

@@ -165,7 +165,8 @@ pub fn roll_out(
     confirm(plan, own.len(), request, context)?;
     if context.ui.can_ask_secret() {
         // The live view would draw over questions. A look asks the ones that all clusters share.
-        let (cluster, kind) = (*first, TaskKind::Look);
+        let cluster = *first;
+        let kind = TaskKind::Look;
         tasks.carry_out(Task { cluster, kind }, &context.ui.for_cluster());
         let is_contacted = |at: &usize| rollout.scope(*at) != Scope::Unchecked;
         (0..plan.clusters.len()).filter(is_contacted).for_each(|at| tasks.ask_for_password(at));
@@ -265,7 +266,8 @@ fn drive(
     is_over: impl Fn(&Rollout) -> bool,
     context: &Context,
 ) -> Vec<Progress> {
-    let (started, (sender, receiver)) = (Instant::now(), channel());
+    let started = Instant::now();
+    let (sender, receiver) = channel();
     let mut busy = BTreeMap::new();
     let crashed = |why: String| runbook_fleet::Failure { exit_code: exit::INTERNAL, why };
     std::thread::scope(|scope| {
@@ -275,7 +277,8 @@ fn drive(
                 rollout.interrupt();
             }
             for task in next(rollout, now_s) {
-                let (sender, ui) = (sender.clone(), context.ui.for_cluster());
+                let sender = sender.clone();
+                let ui = context.ui.for_cluster();
                 busy.insert(task.cluster, ui.clone());
                 let work = move || {
                     let ended = catch_unwind(AssertUnwindSafe(|| tasks.carry_out(task, &ui)));
@@ -329,8 +332,8 @@ fn warn_about_others(
         let all = all.filter(|(at, c)| rollout.scope(*at) == scope && c.wave < before_wave);
         name_list(&Vec::from_iter(all.map(|(_, cluster)| &cluster.name)), 10)
     };
-    let (unchecked, skipped) =
-        (names(Scope::Unchecked, last_wave), names(Scope::Skipped, usize::MAX));
+    let unchecked = names(Scope::Unchecked, last_wave);
+    let skipped = names(Scope::Skipped, usize::MAX);
     if !unchecked.is_empty() {
         context.warn(format!(
             "these clusters of earlier waves aren't selected, so they aren't checked: {unchecked}"

@@ -114,7 +114,8 @@ impl ClusterRun {
         }
         let mut tasks = JoinSet::new();
         for (host, effects) in self.effects.hosts.clone() {
-            let (world, request) = (world.clone(), effects.request());
+            let world = world.clone();
+            let request = effects.request();
             if view.specs.contains_key(&host) && request != ProbeRequest::default() {
                 tasks.spawn(async move {
                     let missing = effects.missing(&world.probe(&host, &request).await?);

@@ -128,7 +128,9 @@ impl<'a> Tasks<'a> {
     }
 
     pub fn carry_out(&self, task: Task, ui: &Arc<dyn ClusterUi>) -> Ended {
-        let (at, mut standing, mut has_locked) = (task.cluster, None, false);
+        let at = task.cluster;
+        let mut standing = None;
+        let mut has_locked = false;
         let entry = &self.plan.clusters[at];
         // Runs on a common machine never overlap, but looks would.
         let _turn = (task.kind == TaskKind::Look).then(|| self.workers.wait_for(&entry.occupies));

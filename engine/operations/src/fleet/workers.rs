@@ -31,7 +31,8 @@ impl Workers {
     /// allowed, and works on fewer clusters at once if that isn't enough.
     pub fn new(wanted: Option<u16>, hosts: usize, context: &Context) -> Result<Self, Failure> {
         let limit = raise_file_limit();
-        let (own, each) = (FILES.0, FILES.1 + FILES.2 * hosts);
+        let own = FILES.0;
+        let each = FILES.1 + FILES.2 * hosts;
         let possible = limit.saturating_sub(own) / each;
         if possible == 0 {
             return Err(Failure::with_message(

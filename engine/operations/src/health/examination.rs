@@ -177,7 +177,8 @@ async fn add_evidence(world: &Arc<RealWorld>, view: &mut View, is_deep: bool) {
 async fn examine_for_start(world: &Arc<RealWorld>, view: &View) -> Option<View> {
     let mut checks = JoinSet::new();
     for host in databases_to_check(view) {
-        let (world, spec) = (Arc::clone(world), view.specs[host].clone());
+        let world = Arc::clone(world);
+        let spec = view.specs[host].clone();
         let facts = view.facts(host)?.clone();
         checks.spawn(async move {
             let hash = world.check_on_host(&spec, &facts).await;

@@ -152,7 +152,8 @@ fn with_missing_flags(examination: &Examination, context: &Context) -> Option<Co
 
 /// The flags with which the operator's command would see more.
 pub(super) fn missing_flags(examination: &Examination, context: &Context) -> Vec<&'static str> {
-    let (view, connection) = (&examination.view, &examination.cluster.connection);
+    let view = &examination.view;
+    let connection = &examination.cluster.connection;
     let needs_password =
         view.hosts.values().any(|answer| matches!(answer, Err(HostError::SudoPassword { .. })));
     let lacks_certificate = context.lacks_host_certificate();
@@ -182,7 +183,8 @@ pub(super) fn host_commands(
     let cluster = &examination.cluster;
     let inventory = read(&cluster.inventory, context).ok()?;
     let typed = |finding: &Finding| {
-        let (host, command) = (finding.host.as_ref()?, finding.command.as_ref()?);
+        let host = finding.host.as_ref()?;
+        let command = finding.command.as_ref()?;
         let connection = connections(&inventory, [host], &cluster.connection).ok()?.remove(host)?;
         on_host(&connection, command)
     };

@@ -107,7 +107,8 @@ fn replay<T>(
     edit_inventory: impl Fn(&mut String),
     work: fn(&Operator) -> T,
 ) -> T {
-    let (saved, temporary) = (saved_dir(layout), tempfile::tempdir().unwrap());
+    let saved = saved_dir(layout);
+    let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path().canonicalize().unwrap();
     unpack(&saved.join("operator"), &dir, Path::new(""));
     let mut inventory = fs::read_to_string(dir.join("lab.inv")).unwrap();
@@ -143,7 +144,8 @@ fn unpack(from: &Path, to: &Path, below: &Path) {
 fn key_from_name(name: &Path) -> String {
     let mut der = hex::decode("302e020100300506032b657004220420").unwrap();
     der.extend(Sha256::digest(name.to_str().unwrap()));
-    let (label, text) = ("PRIVATE KEY", BASE64_STANDARD.encode(der));
+    let label = "PRIVATE KEY";
+    let text = BASE64_STANDARD.encode(der);
     format!("-----BEGIN {label}-----\n{text}\n-----END {label}-----\n")
 }
 
@@ -195,7 +197,8 @@ impl Operator {
     fn offer_archive(&self, version: &str) -> Option<String> {
         let file = self.dir.join(format!("etcd-v{version}-linux-amd64.tar.gz"));
         fs::write(&file, "").unwrap();
-        let (file, sum) = (file.display(), hex::encode(Sha256::digest("")));
+        let file = file.display();
+        let sum = hex::encode(Sha256::digest(""));
         let has_units = ["own", "kubespray", "debian"].contains(&self.recording.layout);
         has_units
             .then(|| format!("etcd_install=archive etcd_archive={file} etcd_archive_sha256={sum}"))
@@ -327,7 +330,8 @@ fn plan_lines(plan: &Plan) -> Vec<String> {
             Some(name) => format!("refused without --override {name}"),
             None => "refused".to_owned(),
         };
-        let (text, why) = (&guard.text, guard.verdict.headline());
+        let text = &guard.text;
+        let why = guard.verdict.headline();
         lines.push(format!("{kind}: {text}: {why}"));
     }
     let mut refusing = plan.requires.iter().filter(|guard| guard.refuses());

@@ -74,7 +74,8 @@ pub fn of_cluster(
     cluster: &ClusterRequest,
     context: &Context,
 ) -> Result<(Backups, BackupSettings), Failure> {
-    let (inventory, group) = (inventories::read(&cluster.inventory, context)?, &cluster.group);
+    let inventory = inventories::read(&cluster.inventory, context)?;
+    let group = &cluster.group;
     group_hosts(&inventory, group)?;
     let found = of_group(
         &cluster.inventory.sources(context),

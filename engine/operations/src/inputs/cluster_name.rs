@@ -60,7 +60,8 @@ pub struct OwnName {
 /// None if the cluster has another name than its inventory's.
 pub fn own_name(inventory: &Inventory, context: &Context) -> Option<OwnName> {
     let source = inventory.sources().first()?;
-    let (own, places) = (Cluster::of(inventory)?, Places::of_members(inventory)?);
+    let own = Cluster::of(inventory)?;
+    let places = Places::of_members(inventory)?;
     let has_name = |spec: &MemberSpec| spec.origins.get("etcd_cluster").is_some();
     if own.members.iter().any(has_name) || own.uses(&places, MEMBER_GROUP) {
         return None;

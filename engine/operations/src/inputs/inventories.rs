@@ -101,8 +101,8 @@ pub(crate) fn remember_defaults(
 
 /// A command reads its inventory for each plan, but scripts and plugins can be slow.
 fn load_once(request: &InventoryRequest, context: &Context) -> Result<Inventory, Failure> {
-    let (settings, sources) =
-        (ansible::read_settings(&request.variables, context)?, request.sources(context));
+    let settings = ansible::read_settings(&request.variables, context)?;
+    let sources = request.sources(context);
     let entry = known_entry(request, context)?;
     let mut known = lock(&entry);
     if let Some(inventory) = &*known {

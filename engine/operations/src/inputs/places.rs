@@ -27,7 +27,8 @@ impl Places {
         let is_hosts_file = |source: &PathBuf| source.parent() == Some(dir) && is_generic(source);
         let is_hidden = as_dir.is_some() || sources.iter().any(is_hosts_file) && !is_project(dir);
         let place = |name: &str, others: Vec<PathBuf>| {
-            let (hidden, visible) = (dir.join(HIDDEN).join(name), dir.join(name));
+            let hidden = dir.join(HIDDEN).join(name);
+            let visible = dir.join(name);
             let all = [vec![hidden.clone()], others, vec![visible.clone()]].concat();
             let in_use = all.into_iter().find(|place| place.exists());
             in_use.unwrap_or(if is_hidden { hidden } else { visible })

@@ -42,7 +42,8 @@ fn read_text(path: &Path) -> Result<String, Failure> {
 }
 
 pub fn read(path: &Path) -> Result<PlanFile, Failure> {
-    let (shown, text) = (path.display(), read_text(path)?);
+    let shown = path.display();
+    let text = read_text(path)?;
     if is_fleet_plan(text.as_bytes()) {
         return Err(Failure::input(
             format!("`{shown}` is the plan of a fleet, and this command needs that of one cluster"),

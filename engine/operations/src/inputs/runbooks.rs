@@ -208,7 +208,8 @@ mod tests {
         let is_modified = || modified_copy("replace.etcdrb", &[dir.path().into()]).is_some();
         assert!(!is_modified());
         for name in ["replace.etcdrb", "lib/membership.etcdrb", "etcd.service.j2"] {
-            let (path, text) = (dir.path().join(name), embedded_text(name).unwrap());
+            let path = dir.path().join(name);
+            let text = embedded_text(name).unwrap();
             std::fs::write(&path, format!("{text}# ours\n")).unwrap();
             assert!(is_modified(), "{name}");
             std::fs::write(&path, text).unwrap();

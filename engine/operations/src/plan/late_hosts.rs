@@ -39,7 +39,8 @@ pub(super) fn wait_for(
 }
 
 async fn poll(mut late: BTreeMap<HostName, u64>, planned: &PlannedRun, forks: usize) -> bool {
-    let (world, since) = (&planned.access.cluster.world, Instant::now());
+    let world = &planned.access.cluster.world;
+    let since = Instant::now();
     while !late.is_empty() {
         if late.values().any(|ms| since.elapsed() >= Duration::from_millis(*ms)) {
             return false;

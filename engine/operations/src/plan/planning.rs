@@ -66,7 +66,8 @@ impl Inputs {
         {
             machines::identify(backups, &request.cluster(), context);
         }
-        let (connection, inventory) = (&request.connection, &mut inputs.inventory);
+        let connection = &request.connection;
+        let inventory = &mut inputs.inventory;
         let group = inventory.resolve_group(MEMBER_GROUP).to_owned();
         host_facts::gather_for_members(inventory, &group, connection, context)?;
         loop {
@@ -151,8 +152,8 @@ impl Inputs {
         let (inventory, mut extra) = inventories::read_for_runbook(request, &checked, context)?;
         let uses_backups = checked.parameters().iter().any(|p| *p.ty.item() == Type::Backup);
         let with_store = || {
-            let (sources, group) =
-                (request.inventory.sources(context), inventory.resolve_group("etcd"));
+            let sources = request.inventory.sources(context);
+            let group = inventory.resolve_group("etcd");
             backups::for_run(&sources, &inventory, group, &request.connection, context)
                 .map(LocalFiles::with_backups)
         };
@@ -340,8 +341,8 @@ pub fn snapshot_failure(
 
 /// A new run ID: time, runbook, and a random part for runs within the same second.
 pub fn run_id(runbook: &str, context: &Context) -> String {
-    let (now, chance) =
-        (jiff::Timestamp::now(), context.shared::<RunCounter>().0.fetch_add(1, Ordering::Relaxed));
+    let now = jiff::Timestamp::now();
+    let chance = context.shared::<RunCounter>().0.fetch_add(1, Ordering::Relaxed);
     format!("{}-{runbook}-{:06x}", now.strftime("%Y%m%dT%H%M%SZ"), chance & 0xff_ffff)
 }
 

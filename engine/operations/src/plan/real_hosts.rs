@@ -229,7 +229,8 @@ impl<'a> RealHosts<'a> {
         let cluster = Cluster::open(target, self.options, self.context)?;
         cluster.world.hide(prepared.secrets());
         cluster.world.hide(inventory.inherited_secret_texts());
-        let (needs, keys) = (prepared.needs(), cluster.world.backup_keys());
+        let needs = prepared.needs();
+        let keys = cluster.world.backup_keys();
         let of_keys =
             needs.keys.iter().filter_map(|query| query.snapshot.as_deref().map(SnapshotName::from));
         for path in needs.snapshots.keys().chain(&needs.wal_base).cloned().chain(of_keys) {
@@ -265,7 +266,8 @@ impl<'a> RealHosts<'a> {
             return self.last.insert(completed).view.clone();
         }
         // Hash the files to upload in the meantime: that is the slowest part of planning.
-        let (files, sources) = (Arc::clone(&self.inputs.files), prepared.upload_sources());
+        let files = Arc::clone(&self.inputs.files);
+        let sources = prepared.upload_sources();
         let reading = tokio::task::spawn_blocking(move || {
             for source in sources {
                 // The plan reports any error.

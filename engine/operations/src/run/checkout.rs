@@ -43,7 +43,8 @@ fn roots(saved: &[String], given: &[String]) -> Option<(PathBuf, PathBuf)> {
 }
 
 fn paths(saved: &SavedPlan) -> Vec<String> {
-    let (plan, asked) = (&saved.plan, &saved.asked);
+    let plan = &saved.plan;
+    let asked = &saved.asked;
     let store_or_file = |path: String| match PendingBackup::parse(Path::new(&path)) {
         Some(pending) => pending.store.display().to_string(),
         None => path,

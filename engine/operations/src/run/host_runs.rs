@@ -69,7 +69,8 @@ impl InventoryHosts {
             return Ok((members, survey));
         }
         let inventory = inventories::read(&request.inventory_or_default(), context)?;
-        let (connection, overrides) = (&request.connection, overrides(&request.connection));
+        let connection = &request.connection;
+        let overrides = overrides(&request.connection);
         let others = inventory.hosts().iter().filter(|host| !members.hosts.contains(host));
         let reachable = others.filter(|host| inventory.connection(host, &overrides).is_ok());
         let hosts: Vec<_> = reachable.cloned().collect();
@@ -132,7 +133,8 @@ pub fn host_failure(error: &HostError) -> Failure {
 
 /// Why no host has sent the run's journal.
 pub fn no_journal(survey: &Survey, request: &RunHosts) -> Failure {
-    let (run, flags) = (&survey.run, request.flags());
+    let run = &survey.run;
+    let flags = request.flags();
     if survey.answers().any(|(_, kept)| kept.lock.is_some()) {
         return Failure::input(
             format!("run `{run}` holds a lock, but the hosts have no journal of it"),

@@ -51,7 +51,8 @@ pub fn with_earlier_run(
     if request.run != "last" || failure.code != exit::REFUSED {
         return failure;
     }
-    let (runs, hosts) = (runs_dir(context), &request.hosts);
+    let runs = runs_dir(context);
+    let hosts = &request.hosts;
     let last = context.block_on(resolve_run(&request.run, hosts, &runs, context));
     let earlier = last.ok().and_then(|(id, _)| unfinished_before(&id, is_rollback, &runs));
     if let Some(id) = earlier {

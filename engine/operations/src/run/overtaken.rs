@@ -31,7 +31,8 @@ pub async fn overtaken_on(
 
 /// None unless both journals are stored here.
 fn ended_before(other: &str, run: &str, history: &History, runs: &RunsDir) -> Option<bool> {
-    let (records, own) = (runs.read(other).ok()?, runs.read(run).ok()?);
+    let records = runs.read(other).ok()?;
+    let own = runs.read(run).ok()?;
     let summary = summarize(&records)?;
     let mut lines = history.lines().filter(|line| line.run == other);
     let is_complete = lines.all(|line| line.continued_by.len() <= summary.continued_by.len());

@@ -252,7 +252,8 @@ fn remove_leftovers(
         group: request.group.clone(),
         connection: request.connection.clone(),
     };
-    let (request, state) = (RunRequest::confirmed(run, hosts), RunState::fold(records));
+    let request = RunRequest::confirmed(run, hosts);
+    let state = RunState::fold(records);
     if !state.touched_anything() && state.unresolved().is_empty() {
         return unlock(&request, context).map(|()| exit::OK);
     }

@@ -268,7 +268,8 @@ impl<'a> Repair<'a> {
         let removals = planned.plan.steps().flat_map(removals_in);
         self.allowed.removed.extend(removals.map(|removal| removal.name.to_owned()));
         planned.plan.warnings.append(&mut self.answers);
-        let (run, runbook) = (planned.plan.run.clone(), planned.plan.runbook.clone());
+        let run = planned.plan.run.clone();
+        let runbook = planned.plan.runbook.clone();
         let questions = Questions { before_changes: !is_confirmed, ..Questions::NONE };
         let end = execute_plan(planned, None, questions, self.context)?;
         let exit_code = end.exit_code();

@@ -119,7 +119,8 @@ pub fn roll_back(request: &RunRequest, context: &Context) -> Result<RunEnd, Fail
     let mut run = context.block_on(open_run(&request, true, context))?;
     add_secrets(&mut run, &request, true)?;
     if !request.yes && !run.is_takeover {
-        let (plan, state) = (plan_of(&run.records)?, RunState::fold(&run.records));
+        let plan = plan_of(&run.records)?;
+        let state = RunState::fold(&run.records);
         ask_to_continue(&plan, &state, true, context)?;
     }
     carry_on(run, &request, Continuation::Rollback, context)
@@ -180,7 +181,8 @@ fn carry_on(
         ),
         Continuation::Rollback | Continuation::Cleanup => (Work::Rollback(&records), false),
     };
-    let (given, plan) = (&request.hosts, plan_of(&records)?);
+    let given = &request.hosts;
+    let plan = plan_of(&records)?;
     let reach = connection_flags(&given.inventory, &given.variables, &given.connection);
     let supervision = Supervision {
         world: hosts.world.clone(),
@@ -226,10 +228,8 @@ fn add_secrets(run: &mut OpenRun, request: &RunRequest, is_rollback: bool) -> Re
     let Some(Event::RunStarted { plan, .. }) = run.records.first_mut().map(|r| &mut r.event) else {
         return Ok(());
     };
-    let (left, has_hooks) = (
-        with_secret_givers(plan, &state, steps_that_may_run(plan, &state, is_rollback)),
-        !request.overrides.contains_key(WITHOUT_HOOKS),
-    );
+    let left = with_secret_givers(plan, &state, steps_that_may_run(plan, &state, is_rollback));
+    let has_hooks = !request.overrides.contains_key(WITHOUT_HOOKS);
     let skips_set_ups = is_rollback && request.overrides.contains_key(WITHOUT_SETUP);
     let may_run = |step: &PlanStep| {
         left.contains(&step.number)

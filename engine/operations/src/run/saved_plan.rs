@@ -102,7 +102,8 @@ impl SavedRun {
     }
 
     fn plan_with_inputs(&self, context: &Context) -> Result<(PlannedRun, Inputs), Failure> {
-        let (saved, request) = (&self.file.saved, self.for_runbook());
+        let saved = &self.file.saved;
+        let request = self.for_runbook();
         let check = DriftCheck {
             saved,
             is_moved: self.is_moved,
@@ -132,7 +133,8 @@ impl SavedRun {
         if let Some(end) = admit(&planned, options, context)? {
             return Ok(end);
         }
-        let (digest, forks) = (&self.file.digest, self.request.connection.forks);
+        let digest = &self.file.digest;
+        let forks = self.request.connection.forks;
         context.block_on(check_not_started(&planned.plan, &planned.access.cluster.world, forks))?;
         let is_confirmed = !options.questions.before_changes;
         borrow_expected(&self.for_runbook().cluster(), &inputs.files, is_confirmed, context)?;
@@ -180,7 +182,8 @@ impl SavedRun {
 
     /// `-e` has to give the plan's secrets, and no other parameter.
     fn check_secrets(&self, inputs: &Inputs, context: &Context) -> Result<(), Failure> {
-        let (given, asked) = (&inputs.arguments, &self.file.saved.asked);
+        let given = &inputs.arguments;
+        let asked = &self.file.saved.asked;
         // The file that has the secrets may also have the other parameters that the plan was made with.
         let again =
             runbook_plan::saved_arguments(&inputs.checked, given, &[], &*inputs.files).arguments;

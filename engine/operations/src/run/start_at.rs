@@ -45,7 +45,8 @@ fn unknown_step(plan: &Plan, name: &str) -> Failure {
     let near = near.map_or_else(String::new, |title| suggest::question(&escape(title)) + " ");
     let titles: Vec<_> =
         plan.steps().map(|step| format!("{} {}", step.number, escape(&step.title))).collect();
-    let (name, runbook) = (escape(name), escape(&plan.runbook));
+    let name = escape(name);
+    let runbook = escape(&plan.runbook);
     Failure::input(
         format!("`{runbook}` has no step `{name}`"),
         format!("{near}its steps: {}", titles.join(", ")),

@@ -117,7 +117,8 @@ impl StoredRun {
             let message = "the hosts have different plans for this run";
             return Err(Failure::input(message, "nothing was changed".to_owned()));
         }
-        let (state, runs) = (&newest.state, runs_dir(context));
+        let state = &newest.state;
+        let runs = runs_dir(context);
         // No one is asked for files or answers in vain. The executor looks again under the lock.
         if state.can_be_overtaken(is_rollback)
             && !request.overrides.contains_key("overtaken")

@@ -92,7 +92,8 @@ fn summary_of(survey: &Survey, journal: Option<&JournalCopy>) -> RunSummary {
 async fn break_locks(hosts: &InventoryHosts, summary: &RunSummary, plan: Option<&Plan>) -> Answers {
     let mut tasks = JoinSet::new();
     for host in hosts.hosts.clone() {
-        let (world, cluster) = (hosts.world.clone(), hosts.cluster.clone());
+        let world = hosts.world.clone();
+        let cluster = hosts.cluster.clone();
         let paths = plan.map(|plan| temporary_paths(plan, &host));
         let summary = summary.clone();
         tasks.spawn(async move {

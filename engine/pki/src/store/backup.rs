@@ -54,7 +54,8 @@ pub fn reinstate(
 ) -> Result<bool, PkiError> {
     let mut changed = false;
     for name in names {
-        let (path, copy) = (dir.join(name), backup_dir.join(name));
+        let path = dir.join(name);
+        let copy = backup_dir.join(name);
         let current = files::read(&path)?;
         match files::read(&copy)? {
             Some(before) if current.as_ref() != Some(&before) => {

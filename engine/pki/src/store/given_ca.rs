@@ -54,7 +54,8 @@ impl GivenCa {
         let mut all = vec![(own.ca().key, self.layout.ca().key)];
         if !self.layout.ca().key.exists() {
             for id in certificate_ids(spec)? {
-                let (to, from) = (id.pair(&own), id.pair(&self.layout));
+                let to = id.pair(&own);
+                let from = id.pair(&self.layout);
                 all.extend([(to.key, from.key), (to.cert, from.cert)]);
             }
         }
@@ -64,9 +65,11 @@ impl GivenCa {
     /// Brings the cluster's directory to a state. Returns false if it was already there.
     pub fn rotate(&self, spec: &PkiSpec<'_>, to: Rotation, now: i64) -> Result<bool, PkiError> {
         let own = Layout::new(spec.dir);
-        let (path, former_path) = (own.ca().cert, own.former_ca());
+        let path = own.ca().cert;
+        let former_path = own.former_ca();
         let trusted = pem_blocks(&files::read(&path)?.unwrap_or_default());
-        let (others, new) = (without(&trusted, &self.blocks), without(&self.blocks, &trusted));
+        let others = without(&trusted, &self.blocks);
+        let new = without(&self.blocks, &trusted);
         let former = files::read(&former_path)?;
         let mut writes = Vec::new();
         match to {

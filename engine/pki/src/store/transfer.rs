@@ -63,7 +63,8 @@ pub fn write_all(
     };
     let mut changed = false;
     for (name, text) in all {
-        let (path, text) = (Layout::new(dir).file(name), text.expose_secret());
+        let path = Layout::new(dir).file(name);
+        let text = text.expose_secret();
         if files::read(&path)?.as_deref() != Some(text) {
             backup::back_up(&spec, &path)?;
             files::write(&path, text, backup::mode(&path))?;

@@ -7,7 +7,8 @@ use runbook_pki::store::transfer::{read_all, write_all};
 
 #[test]
 fn backups_have_the_usual_names_and_restores_replace_the_same_files() {
-    let (dir, aside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let aside = tempfile::tempdir().unwrap();
     let write = |text| {
         for name in ["ca.pem", "ca-key.pem"] {
             fs::write(dir.path().join(name), text).unwrap();

@@ -75,7 +75,8 @@ fn accepts_the_users_own_certificates() {
 #[test]
 fn certificates_can_be_requested() {
     let dir = || tempfile::tempdir().expect("temp dir");
-    let (here, there) = (dir(), dir());
+    let here = dir();
+    let there = dir();
     // `openssl` uses the real time.
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let now = i64::try_from(now.expect("time").as_secs()).expect("time");

@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn renews_once_per_run_and_keeps_backups() {
     let root = tempfile::tempdir().expect("temp dir");
-    let (dir, backup_dir) = (root.path().join("pki"), root.path().join("pki.r1"));
+    let dir = root.path().join("pki");
+    let backup_dir = root.path().join("pki.r1");
     let members = members();
     let base = spec(&dir, &members);
     ensure(&base, NOW).expect("ensure");

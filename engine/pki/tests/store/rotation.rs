@@ -16,13 +16,15 @@ fn is_trusted(ca: &Path, cert: &Path) -> bool {
 #[test]
 fn rotates_the_ca_without_an_outage() {
     let root = tempfile::tempdir().expect("temp dir");
-    let (dir, backup_dir) = (root.path().join("pki"), root.path().join("pki.r1"));
+    let dir = root.path().join("pki");
+    let backup_dir = root.path().join("pki.r1");
     let members = members();
     let base = spec(&dir, &members);
     ensure(&base, NOW).expect("ensure");
     let rotation = PkiSpec { backup_dir: Some(&backup_dir), ..base };
     let layout = Layout::new(&dir);
-    let (ca, server) = (layout.ca(), layout.server("e1").cert);
+    let ca = layout.ca();
+    let server = layout.server("e1").cert;
     let old = root.path().join("old.crt");
     fs::copy(&ca.cert, &old).expect("copy");
     let old_leaf = root.path().join("leaf.crt");
@@ -130,7 +132,8 @@ fn replaces_another_tools_ca_without_its_key() {
         openssl req $new -subj /CN=admin -CA old.crt -CAkey old.key -addext basicConstraints=CA:FALSE \
             -keyout pki/client.key -out pki/client.crt",
     );
-    let (dir, old) = (root.path().join("pki"), read(&root.path().join("old.crt")));
+    let dir = root.path().join("pki");
+    let old = read(&root.path().join("old.crt"));
     let layout = Layout::new(&dir);
     let client = || inspect(&read(&layout.client().cert)).expect("inspect");
     let now = client().not_before;

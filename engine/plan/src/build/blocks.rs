@@ -122,7 +122,8 @@ impl PlanBuilder<'_> {
         missing: &mut BTreeSet<HostName>,
     ) -> PlanResult<Range<usize>> {
         let first = self.step_count + 1;
-        let (known, was_beside) = ((self.is_opaque, self.has_own_program), self.is_beside_work);
+        let known = (self.is_opaque, self.has_own_program);
+        let was_beside = self.is_beside_work;
         self.is_beside_work |=
             hook.is_some() || matches!(items, [Item::Block { kind: BlockKind::Cleanup, .. }]);
         let outdated = hook.map(|_| self.outdated.clone());

@@ -123,7 +123,8 @@ impl PlanBuilder<'_> {
 
     /// Chooses the runbook's hosts and evaluates its lets.
     fn resolve_names(&mut self, called: &CalledRunbook, line: Span) -> PlanResult<()> {
-        let (request, nothing) = (&self.prepared.request, BTreeMap::new());
+        let request = &self.prepared.request;
+        let nothing = BTreeMap::new();
         let scope = EvalScope {
             cluster: &self.prepared.cluster,
             view: Some(self.start_view()),
@@ -131,7 +132,8 @@ impl PlanBuilder<'_> {
             parameters: Some(&self.prepared.parameters),
             ..EvalScope::new(request, self.prepared.group(), &nothing)
         };
-        let (mut values, mut problems) = (self.values.clone(), Vec::new());
+        let mut values = self.values.clone();
+        let mut problems = Vec::new();
         for (name, value) in &called.loop_values {
             values.insert(name.clone(), eval(&self.scope(self.start_view()), value)?);
         }
@@ -338,7 +340,8 @@ impl PlanBuilder<'_> {
             (files.is_chosen_backup(path) && !is_pending(path)).then_some(path)
         });
         if let Some((saved, path)) = saved.zip(read) {
-            let (name, step) = (&called.name, self.shown_number(saved.step));
+            let name = &called.name;
+            let step = self.shown_number(saved.step);
             self.warn(format!("`{name}` reads {path}, which was chosen before the run, and not the backup of step {step}"));
         }
     }

@@ -21,7 +21,8 @@ use runbook_model::view::View;
 
 pub(super) fn add(plan: &mut Plan, view: &View, request: &Request<'_>) {
     let stops_idle_member = |work: &&HostWork| {
-        let (change, status) = (plan.planned_member_change(work), view.cluster.status(&work.host));
+        let change = plan.planned_member_change(work);
+        let status = view.cluster.status(&work.host);
         change.is_some_and(|change| change.stops_at.is_some())
             && plan.quorum_before.healthy > 0
             && status.is_none_or(|status| {

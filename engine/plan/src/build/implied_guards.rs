@@ -85,7 +85,8 @@ impl PlanBuilder<'_> {
             PlanItem::Step(step) => Some(step),
             _ => None,
         });
-        let (mut members, mut installs) = (BTreeSet::new(), BTreeSet::new());
+        let mut members = BTreeSet::new();
+        let mut installs = BTreeSet::new();
         for work in steps.flat_map(|step| &step.work) {
             let Some(spec) = self.prepared.member(&work.host) else {
                 continue;
@@ -235,7 +236,8 @@ fn text_and_override(guard: &Guard) -> (String, Option<&'static str>) {
     let on = |name: &str, hosts: &[HostName]| format!("{name}({})", join_names(hosts));
     match guard {
         Guard::ToolsPresent { members, tools } => {
-            let (members, tools) = (join_names(members), tools.join(", "));
+            let members = join_names(members);
+            let tools = tools.join(", ");
             (format!("tools-present({members}, [{tools}])"), None)
         }
         Guard::Harmless { harm } => (harm.guard_name().to_owned(), Some(harm.override_name())),

@@ -35,7 +35,8 @@ impl PlanBuilder<'_> {
         };
         let taken = &self.prediction.view.created_files;
         let path = self.values.get(name)?.text().filter(|path| taken.contains(path))?;
-        let (pending, run) = (PendingBackup::parse(Path::new(&path))?, self.prepared.request.run);
+        let pending = PendingBackup::parse(Path::new(&path))?;
+        let run = self.prepared.request.run;
         let mut paths =
             (2..).map(|number| pending.numbered_path(run, number).display().to_string());
         Some((name.clone(), paths.find(|path| !taken.contains(path))?))

@@ -108,7 +108,8 @@ impl PlanBuilder<'_> {
                 }
                 None => continue,
             };
-            let (step, host) = (planned.number, host.clone());
+            let step = planned.number;
+            let host = host.clone();
             let effect = SideEffect { step, host, reach };
             self.pacing.forecast.side_effects.push(effect);
             self.pacing.needs_members = true;
@@ -148,7 +149,8 @@ impl PlanBuilder<'_> {
         let is_too_many = at_once > spare.max(1);
         let is_likely = exposure.is_likely();
         let is_allowed = exposure.stop.is_some() && self.quorum_override().is_some();
-        let (number, hosts) = (self.shown_number(planned.number), join_names(&exposure.hosts));
+        let number = self.shown_number(planned.number);
+        let hosts = join_names(&exposure.hosts);
         // After a failure, a message mustn't wait for the cluster.
         let is_urgent = self.is_beside_work && exposure.stop.is_none();
         if !is_urgent && !quorum.holds() {
@@ -327,7 +329,8 @@ impl PlanBuilder<'_> {
             };
             Some((host.clone(), program))
         });
-        let (programs, members) = (programs.collect(), hosts.to_vec());
+        let programs = programs.collect();
+        let members = hosts.to_vec();
         [
             ensure(NOTHING_PENDING, Guard::Succeeds { programs }),
             ensure("all-serving", Guard::AllServing { members }),

@@ -40,7 +40,8 @@ impl PlanBuilder<'_> {
         let Some(member) = member.filter(|host| !self.in_outage && self.may_serve(host)) else {
             return self.plan_items(items);
         };
-        let (quorum, limit_ms) = (self.members_view().quorum(), None);
+        let quorum = self.members_view().quorum();
+        let limit_ms = None;
         self.pacing.rounds.push(Round { member, limit_ms, expects_return: false });
         let planned = self.plan_items(items);
         let round = self.pacing.rounds.pop();

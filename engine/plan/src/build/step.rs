@@ -244,7 +244,8 @@ impl<'a> PlanBuilder<'a> {
     ) -> PlanResult<()> {
         let mut notes = StepNotes::default();
         let mut details = StepNotes::default();
-        let (mut unreachable, mut defragmented) = (Vec::new(), Vec::new());
+        let mut unreachable = Vec::new();
+        let mut defragmented = Vec::new();
         // The order matters for leaders: they must not hand over to a member whose turn comes
         // later.
         for host in &in_run_order(step, hosts, &self.prediction.view) {

@@ -15,7 +15,8 @@ fn check_hidden(
     is_needed: impl Fn(&HostName, &str) -> bool,
 ) -> Result<(), Vec<SpannedError>> {
     view.hidden_files(is_needed).map_or(Ok(()), |(host, what)| {
-        let (why, help) = (format!("{what} on `{host}`"), BECOME_HELP.to_owned());
+        let why = format!("{what} on `{host}`");
+        let help = BECOME_HELP.to_owned();
         Err(vec![PlanErrorKind::Verb { why, help }.into()])
     })
 }

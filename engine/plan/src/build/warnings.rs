@@ -118,7 +118,8 @@ pub(super) fn settings(view: &View, items: &[PlanItem], refused: &[Hazard]) -> V
         _ => false,
     };
     let hosts = view.specs.keys().filter(|_| items.iter().any(changes_member));
-    let (mut out, mut unknown) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    let mut out = Vec::new();
+    let mut unknown = BTreeMap::<_, Vec<_>>::new();
     for installation in hosts.filter_map(|host| view.installation_on_host(host)) {
         let hazards = installation.hazards().into_iter();
         for Hazard { host, what, help, .. } in hazards.filter(|hazard| !refused.contains(hazard)) {

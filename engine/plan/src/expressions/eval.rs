@@ -802,7 +802,8 @@ fn eval_set(
 
 /// Whether an expression selects hosts by the observed state.
 pub(crate) fn depends_on_view(targets: &[Target], expr: &Expr) -> bool {
-    let (mut open, mut seen) = (vec![expr], BTreeSet::new());
+    let mut open = vec![expr];
+    let mut seen = BTreeSet::new();
     while let Some(expr) = open.pop() {
         match expr {
             Expr::Name(name) if seen.insert(name) => {

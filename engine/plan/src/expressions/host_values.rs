@@ -82,7 +82,8 @@ fn read_let(scope: &EvalScope<'_>, binding: &Let) -> PlanResult<Value> {
         return Ok(not_read());
     };
     let unusable = |problem: String, fix: &str, suffix: &str| {
-        let (name, program) = (&binding.name.value, short_text(&written.value));
+        let name = &binding.name.value;
+        let program = short_text(&written.value);
         let help = format!("{fix}: `let {name} = output(\"{program}{suffix}\")`");
         let host = host.to_string();
         SpannedError::from(PlanErrorKind::Output { host, problem, help }).at(binding.value.span)

@@ -320,7 +320,8 @@ impl io::Write for Output {
 }
 
 fn failure(name: &str, host: &str, detail: String) -> SpannedError {
-    let (name, host) = (name.to_owned(), host.to_owned());
+    let name = name.to_owned();
+    let host = host.to_owned();
     PlanErrorKind::Template { name, host, detail }.into()
 }
 

@@ -102,7 +102,8 @@ impl EditedFiles {
 
 /// The bytes of the whole lines that both texts start with, and of those that they then end with.
 fn unchanged_lines(old: &str, new: &str) -> (usize, usize) {
-    let (old, new) = (old.as_bytes(), new.as_bytes());
+    let old = old.as_bytes();
+    let new = new.as_bytes();
     let is_break = |byte: &u8| *byte == b'\n';
     let same = longest(old.len().min(new.len()), |part| old[part.clone()] == new[part]);
     let above = old[..same].iter().rposition(is_break).map_or(0, |at| at + 1);

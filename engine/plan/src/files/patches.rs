@@ -81,7 +81,8 @@ fn file_versions(plan: &Plan, observed: &View) -> Vec<(HostFile, String)> {
                 if let Some(text) = &file.content
                     && seen.insert((path.clone(), file.sha256.clone()))
                 {
-                    let (host, path) = (host.clone(), path.clone());
+                    let host = host.clone();
+                    let path = path.clone();
                     all.push((HostFile { host, path }, text.clone()));
                 }
             }
@@ -97,7 +98,8 @@ fn add_bases(
     target: &HostFile,
     versions: &[(HostFile, String)],
 ) -> Option<()> {
-    let (new, is_copy) = (patch.text.as_ref()?.expose(), patch.is_copy());
+    let new = patch.text.as_ref()?.expose();
+    let is_copy = patch.is_copy();
     // The member that a manifest is copied from may be the one that the run stops and removes.
     let versions = versions.iter().filter(|(file, _)| {
         if is_copy {
@@ -138,7 +140,8 @@ impl<'a> Pieces<'a> {
         let mut all = Self { old, pieces: Vec::new(), new_words: BTreeSet::new() };
         let diff = LineDiff::new(old, new);
         let hidden = || hidden.get_or_init(|| hidden_ranges(new, None));
-        let (mut old_at, mut new_at) = (0, 0);
+        let mut old_at = 0;
+        let mut new_at = 0;
         for line in diff.lines() {
             let length = line.text.len();
             match (line.old, line.new) {

@@ -226,7 +226,8 @@ fn masked_diff(
 }
 
 fn show(path: &str, diff: &LineDiff<'_>, skipped: usize, old: &str, new: &str) -> String {
-    let (old_lines, new_lines) = (diff::lines(old), diff::lines(new));
+    let old_lines = diff::lines(old);
+    let new_lines = diff::lines(new);
     let hunks = diff.hunks_with(skipped, |line| {
         let shown = line.new.and_then(|at| new_lines.get(at));
         let shown = shown.or_else(|| old_lines.get(line.old?));

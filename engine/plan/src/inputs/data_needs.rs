@@ -17,7 +17,8 @@ pub(crate) fn may_lose_data(runbook: &CheckedRunbook) -> bool {
 }
 
 pub(crate) fn of(request: &Request<'_>) -> Needs {
-    let (runbook, mut needs) = (request.checked, Needs::default());
+    let runbook = request.checked;
+    let mut needs = Needs::default();
     needs.leases = uses(runbook, Verb::Restore);
     needs.further_answers = uses(runbook, Verb::Restore) || uses(runbook, Verb::RemoveMember);
     needs.peer_reports = uses(runbook, Verb::RemoveMember)

@@ -66,7 +66,8 @@ fn with_values<T>(
     is_allowed: impl Fn(&HostName) -> bool,
     unroll: impl FnOnce(LoopValues<'_>) -> PlanResult<T>,
 ) -> PlanResult<(T, BTreeMap<String, Value>)> {
-    let (mut unknown, mut inner_rounds) = (BTreeMap::new(), 0);
+    let mut unknown = BTreeMap::new();
+    let mut inner_rounds = 0;
     let loops_with_runs = loops_with_runs(lines);
     let mut runs = 0;
     // The list of an inner loop may depend on an unknown value.

@@ -127,7 +127,8 @@ fn member_of_only_cluster<'m>(
 /// A runbook without members gets the name of the only cluster that it works on. If there is none
 /// or several, it keeps its own name.
 pub(super) fn resolve_locks(prepared: &mut PreparedRequest<'_>) {
-    let (request, group) = (prepared.request, prepared.group().to_owned());
+    let request = prepared.request;
+    let group = prepared.group().to_owned();
     let scope = scope_before_probe(prepared, &prepared.cluster);
     let steps = walk::all_steps(&prepared.runbook);
     let worked_on = steps.iter().filter_map(|step| eval_hosts(&scope, &step.on).ok());

@@ -211,7 +211,8 @@ impl RehearsalBuilder<'_> {
         };
         let work = steps.iter().flat_map(|step| &step.work);
         let missing = work.filter_map(|work| {
-            let (spec, facts) = (self.plan.members.get(&work.host)?, self.view.facts(&work.host)?);
+            let spec = self.plan.members.get(&work.host)?;
+            let facts = self.view.facts(&work.host)?;
             let actions = work.actions.iter().map(|planned| &planned.action);
             Some(programs::missing(actions, spec, facts))
         });

@@ -79,7 +79,8 @@ impl fmt::Display for Drift {
             None | Some("") => "none".to_owned(),
             Some(value) => shorten_digest(value),
         };
-        let (before, now) = (side(&self.before), side(&self.now));
+        let before = side(&self.before);
+        let now = side(&self.now);
         match self.property.as_str() {
             "" => write!(f, "{}: {before} -> {now}", self.resource),
             property => write!(f, "{}: {property} {before} -> {now}", self.resource),
@@ -316,7 +317,8 @@ pub fn diff_resources(location: &DriftLocation, before: &Resources, now: &Resour
                 for key in keys {
                     // An empty property is the same as a missing one.
                     let of = |side: &Properties| side.get(key).filter(|v| !v.is_empty()).cloned();
-                    let (then, now) = (of(before), of(now));
+                    let then = of(before);
+                    let now = of(now);
                     if then != now {
                         out.push(Drift {
                             location: location.clone(),

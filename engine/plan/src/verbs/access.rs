@@ -43,7 +43,8 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let path = call.required_text("path")?;
     paths::check_absolute(&path)?;
-    let (wanted, may_appear) = (wanted(context)?, context.may_file_appear());
+    let wanted = wanted(context)?;
+    let may_appear = context.may_file_appear();
     let place = format!("{} on `{}`", quoted(&path), call.host);
     let found = current(context.facts, &path);
     let before = match (found.kind, &found.target) {
@@ -154,7 +155,8 @@ pub(super) fn current(facts: &HostFacts, path: &str) -> FileFacts {
 }
 
 fn check_names(context: &VerbContext<'_>, wanted: &AccessChange) -> PlanResult<()> {
-    let (host, facts) = (context.call.host, context.facts);
+    let host = context.call.host;
+    let facts = context.facts;
     let is_user = |name: &str, facts: &HostFacts| facts.users.get(name) == Some(&true);
     // `user` also creates a group.
     let is_new = |name: &str| {

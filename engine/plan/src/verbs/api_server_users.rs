@@ -46,10 +46,12 @@ pub(crate) fn needs(hosts: Vec<HostName>) -> Needs {
 /// The users that the cluster's API servers lack. They get the role `root`, because an API server also
 /// compacts the history and asks for the members' status.
 pub(super) fn missing(context: &VerbContext<'_>, state: &AuthState) -> PlanResult<Vec<AuthChange>> {
-    let (view, members) = (context.observed, context.call.run.members);
+    let view = context.observed;
+    let members = context.call.run.members;
     let keys = view.keys.get(&kubernetes_key());
     let has_objects = matches!(keys, Some(Ok(keys)) if !keys.live.is_empty());
-    let (mut names, mut unknown) = (Vec::new(), None);
+    let mut names = Vec::new();
+    let mut unknown = None;
     for (host, facts) in view.hosts.keys().filter_map(|host| Some((host, view.facts(host)?))) {
         let found = facts.installed_api_server();
         let Some(found) = found.filter(|found| has_objects || may_use(found, members)) else {
@@ -94,7 +96,8 @@ pub(super) fn missing(context: &VerbContext<'_>, state: &AuthState) -> PlanResul
                 format!("write `etcd-user {user:?} role root` above this line"),
             );
         }
-        let (password, role) = (None, ROOT.to_owned());
+        let password = None;
+        let role = ROOT.to_owned();
         changes.push(AuthChange::AddUser { user: user.clone(), password });
         changes.push(AuthChange::GrantRole { user, role });
     }

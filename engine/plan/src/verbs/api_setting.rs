@@ -65,7 +65,8 @@ pub(super) fn work(context: &VerbContext<'_>, flag: &str, value: Option<&str>) -
     let new = old.change_flag_of(API_SERVER, flag, value).or_else(|why| {
         refuse(format!("`{host}`: {why}"), "change the file with `line` or `template`")
     })?;
-    let (mut facts, mut work) = (context.facts.clone(), Work::default());
+    let mut facts = context.facts.clone();
+    let mut work = Work::default();
     if new.format == Format::Manifest && new != old {
         // Stopping the pod first makes the run wait for the new process, and not for the old one.
         let stop = runtime::change_state(context, &service(), ServiceState::Stopped)?;

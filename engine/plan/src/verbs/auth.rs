@@ -22,7 +22,8 @@ pub(crate) fn login(call: &VerbCall<'_>) -> Option<(String, SecretText)> {
 
 /// The name, and whether the line deletes it.
 fn subject(call: &VerbCall<'_>) -> PlanResult<(String, bool)> {
-    let (name, is_absent) = (call.required_text("name")?, call.arguments.contains_key("state"));
+    let name = call.required_text("name")?;
+    let is_absent = call.arguments.contains_key("state");
     if name.is_empty() || name.contains(char::is_control) {
         return refuse(
             format!("{} can't be the name of a user or a role", quoted(&name)),
@@ -43,7 +44,8 @@ pub(super) fn role(context: &VerbContext<'_>) -> PlanResult<Work> {
     if is_absent {
         return plan(context, vec![AuthChange::DeleteRole { role }]);
     }
-    let (mut wanted, mut seen) = (vec![AuthChange::AddRole { role: role.clone() }], Vec::new());
+    let mut wanted = vec![AuthChange::AddRole { role: role.clone() }];
+    let mut seen = Vec::new();
     for permission in Permission::ALL.map(Some).into_iter().chain([None]) {
         let Some(prefix) = context.call.prefix(permission.map_or("revoke", Permission::as_str))?
         else {

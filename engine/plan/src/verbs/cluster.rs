@@ -259,7 +259,8 @@ pub(super) fn remove(context: &VerbContext<'_>) -> PlanResult<Work> {
     // Members that don't answer first: removing one of those never costs quorum. The guard
     // `removal-safe` uses the same order.
     leaving.sort_by_key(|host| status(context, host).is_some_and(|s| s.leader != 0));
-    let (mut actions, mut notes) = (Vec::new(), Vec::new());
+    let mut actions = Vec::new();
+    let mut notes = Vec::new();
     for host in &leaving {
         if host.is_hostless() {
             actions.extend(remove_hostless(context, host, &leaving)?);

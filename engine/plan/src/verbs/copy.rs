@@ -30,10 +30,11 @@ const FROM_HERE: &str =
 
 pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
-    let (source, dest) = (call.required_text("path")?, call.required_text("dest")?);
+    let source = call.required_text("path")?;
+    let dest = call.required_text("dest")?;
     paths::check_absolute(&source)?;
-    let (found, original) =
-        (file::editable(context, &dest)?, access::current(context.facts, &source));
+    let found = file::editable(context, &dest)?;
+    let original = access::current(context.facts, &source);
     let may_appear = original.kind == FileKind::Absent && context.may_file_appear();
     if !may_appear && !matches!(original.kind, FileKind::File | FileKind::Link) {
         return refuse(format!("`{}` has no file {}", call.host, quoted(&source)), FROM_HERE);

@@ -274,7 +274,8 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
 /// A file that the operator names may be of any cluster, if there is no data that it could displace.
 /// A stopped clone only has the data of the cluster that the snapshot was taken of.
 fn must_be_own(context: &VerbContext<'_>, path: &str) -> bool {
-    let (run, view) = (context.call.run, context.observed);
+    let run = context.call.run;
+    let view = context.observed;
     let source = view.snapshots.get(path).and_then(|found| found.source.as_ref());
     let is_clone = |host| {
         let wal = view.stored_data(host).and_then(|data| data.log.as_ref());

@@ -144,7 +144,8 @@ fn set_access(context: &VerbContext<'_>, path: &str) -> PlanResult<Work> {
 
 /// Whether no earlier line changes anything in the tree.
 fn is_as_observed(context: &VerbContext<'_>, top: &str) -> bool {
-    let (now, before) = (context.facts, context.observed.facts(context.call.host));
+    let now = context.facts;
+    let before = context.observed.facts(context.call.host);
     let known = [paths_within(&now.files, top), paths_within(&now.dirs, top)];
     let mut known = known.iter().flatten();
     !context.may_have_new_files()

@@ -171,13 +171,15 @@ fn check_destination(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
     let Some(wanted) = context.call.text("version")? else {
         return Ok(());
     };
-    let (facts, host) = (context.facts, &spec.host);
+    let facts = context.facts;
+    let host = &spec.host;
     let is_archive = matches!(spec.install, Install::Archive { .. });
     let dir = match is_archive {
         true => member::archive_bin_dir(spec),
         false => etcd_packages::server_dir(spec, facts).to_owned(),
     };
-    let (dest, installation) = (format!("{dir}/etcd"), context.installation(spec));
+    let dest = format!("{dir}/etcd");
+    let installation = context.installation(spec);
     let program = if installation.settings.is_ours() {
         // The run starts the etcd that comes first in the search.
         let current = member::binary(spec, Some(facts), "etcd");
@@ -310,7 +312,9 @@ fn check_offered(
 fn install_packages(context: &VerbContext<'_>, version: Option<&str>) -> PlanResult<ActionDraft> {
     let wanted = version.map(without_pattern);
     let packages = etcd_packages::names(context.facts);
-    let (mut missing, mut former, mut unchecked) = (Vec::new(), Vec::new(), false);
+    let mut missing = Vec::new();
+    let mut former = Vec::new();
+    let mut unchecked = false;
     for &package in &packages {
         match context.facts.packages.get(package) {
             None => unchecked = true,

@@ -78,7 +78,8 @@ pub(crate) fn query(call: &VerbCall<'_>) -> PlanResult<KeyQuery> {
         });
     }
     let from = SnapshotName::from(call.required_text("from")?);
-    let (snapshot, revision) = (from.original(), from.earlier().map(|at| at.revision));
+    let snapshot = from.original();
+    let revision = from.earlier().map(|at| at.revision);
     if snapshot == LIVE && revision.is_none() {
         return refuse(
             "`live` needs the revision to take the keys from",
@@ -146,7 +147,8 @@ impl Choices {
 
 pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
-    let (query, backup) = (query(call)?, call.required_text("backup")?);
+    let query = query(call)?;
+    let backup = call.required_text("backup")?;
     context.check_single_host("write the same keys")?;
     if context.is_new_cluster() {
         return refuse(
@@ -214,7 +216,8 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
 }
 
 pub(super) fn delete(context: &VerbContext<'_>) -> PlanResult<Work> {
-    let (query, backup) = (query(&context.call)?, context.call.required_text("backup")?);
+    let query = query(&context.call)?;
+    let backup = context.call.required_text("backup")?;
     context.check_single_host("delete the same keys")?;
     let kept = KeptKeys::from_call(&context.call, &query.prefix)?;
     let is_deleted = |key: &KeyName| query.includes(key) && !kept.contains(key);

@@ -11,8 +11,10 @@ use crate::error::{PlanResult, quoted};
 const PREFIXES_SHOWN: usize = 5;
 
 pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
-    let (call, mut work) = (&context.call, file::upload(context)?);
-    let (source, choice) = (call.required_text("source")?, call.text("leases")?);
+    let call = &context.call;
+    let mut work = file::upload(context)?;
+    let source = call.required_text("source")?;
+    let choice = call.text("leases")?;
     let found = context.view.snapshots.get(&source);
     let limit_s = match choice.as_deref() {
         None | Some("keep") => None,

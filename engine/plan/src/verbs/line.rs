@@ -15,7 +15,8 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 }
 
 fn check(call: &VerbCall<'_>) -> PlanResult<()> {
-    let (line, pattern) = (call.text("text")?, call.text("pattern")?);
+    let line = call.text("text")?;
+    let pattern = call.text("pattern")?;
     if let Some(text) = line.iter().chain(&pattern).find(|text| text.contains('\n')) {
         return refuse(
             format!("{} has a line break", quoted(text)),
@@ -36,7 +37,8 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     check(call)?;
     let path = call.required_text("path")?;
     let given = |name| call.arguments.get(name).map(|_| call.required_text(name));
-    let (mut line, mut pattern) = (given("text").transpose()?, given("pattern").transpose()?);
+    let mut line = given("text").transpose()?;
+    let mut pattern = given("pattern").transpose()?;
     if call.arguments.contains_key("state") {
         let patterns: Vec<_> =
             pattern.into_iter().chain(line.take().as_deref().map(exactly)).collect();
@@ -87,7 +89,8 @@ pub(super) fn set(
     };
     let mut work = Work::default();
     let mut undo = host_files::restore_previous(path);
-    let (dir, access) = (paths::parent(path), host_files::root_access(0o755));
+    let dir = paths::parent(path);
+    let access = host_files::root_access(0o755);
     match host_files::create_missing_directory(context.facts, dir, access)
         .filter(|_| is_absent && line.is_some())
     {

@@ -216,7 +216,8 @@ fn install(context: &VerbContext<'_>, name: String, packages: Versions) -> PlanR
         packages.into_iter().partition(|(name, _)| ETCD_PACKAGES.contains(&name.as_str()));
     let mut transitions = Vec::new();
     for (package, version) in &packages {
-        let (old, version) = (installed(context, package), version.as_deref());
+        let old = installed(context, package);
+        let version = version.as_deref();
         if !old.is_some_and(|old| version_matches(old, version)) {
             check_offered(context, package, version)?;
             transitions.push((package.clone(), version.unwrap_or("installed").to_owned()));
@@ -242,7 +243,8 @@ fn plan_change(
     change: PackageChange,
     transitions: &[(String, String)],
 ) -> Work {
-    let (mut parts, mut gone) = (Vec::new(), Vec::new());
+    let mut parts = Vec::new();
+    let mut gone = Vec::new();
     for (package, new) in transitions {
         let old = installed(context, package);
         let part = format!("{} -> {new}", old.unwrap_or("absent"));
@@ -255,7 +257,8 @@ fn plan_change(
         _ if name == ALL => ("upgrade packages".to_owned(), "the package lists have no upgrades"),
         _ => (format!("install package {name}"), installed(context, &name).unwrap_or_default()),
     };
-    let (mut undo, mut notes) = (Vec::new(), Vec::new());
+    let mut undo = Vec::new();
+    let mut notes = Vec::new();
     if gone.is_empty() {
         undo.push(Action::Package { name: name.clone(), change: PackageChange::Restore });
     } else {

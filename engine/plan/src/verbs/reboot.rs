@@ -65,7 +65,8 @@ fn check_host(context: &VerbContext<'_>) -> PlanResult<()> {
 
 /// Every etcd on the host must count toward the run's quorum, and must start again.
 fn check_member(context: &VerbContext<'_>) -> PlanResult<()> {
-    let (host, member) = (context.call.host, context.call.member);
+    let host = context.call.host;
+    let member = context.call.member;
     if context.facts.etcd_processes.len() > usize::from(member.is_some()) {
         return refuse(
             format!("a reboot of `{host}` would stop an etcd whose quorum this run doesn't check"),

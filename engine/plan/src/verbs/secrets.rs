@@ -353,7 +353,8 @@ fn write_here(
 
 /// A different file may have the old keys and newer ones, so it is only replaced on request.
 fn encryption_config(context: &VerbContext<'_>, dir: &str, secrets: &SavedSecrets) -> Option<Work> {
-    let (sha256, dest) = (secrets.files.get(ENCRYPTION_FILE)?, context.facts.encryption_config()?);
+    let sha256 = secrets.files.get(ENCRYPTION_FILE)?;
+    let dest = context.facts.encryption_config()?;
     let found = context.facts.files.get(dest)?;
     let is_absent = found.kind == FileKind::Absent;
     let is_replaced = context.call.run.replaces_files && found.sha256.as_ref() != Some(sha256);

@@ -87,7 +87,8 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     work.notes = notes;
     require_one_cluster(context, &mut work);
     if from_disk && etcd.is_none() {
-        let (members, tools) = (vec![spec.host.clone()], vec!["etcd".to_owned()]);
+        let members = vec![spec.host.clone()];
+        let tools = vec!["etcd".to_owned()];
         work.requires.extend(context.failing([Guard::ToolsPresent { members, tools }]));
     }
     work.notes.extend(corrupt_log_note(context, spec));

@@ -316,7 +316,8 @@ fn a_ca_is_not_replaced_if_that_would_break_an_api_server() {
 
 #[test]
 fn the_ca_of_another_cluster_is_not_rotated_into_this_one() {
-    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let inventory = three_members(dir.path());
     issue_certificates(dir.path(), view::NOW);
     issue_certificates(other.path(), view::NOW);

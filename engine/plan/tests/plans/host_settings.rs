@@ -26,7 +26,8 @@ const OWN: &str = "/etc/etcd/etcd.conf";
 
 /// What `deploy` writes.
 fn own(spec: &MemberSpec) -> (runbook_model::facts::FileFacts, ServiceFacts, Launcher) {
-    let (name, address) = (&spec.name, &spec.address);
+    let name = &spec.name;
+    let address = &spec.address;
     let text = format!(
         "# Written by runbook for member {name} of etcd.\nETCD_NAME={name}\nETCD_DATA_DIR=/var/lib/etcd\n\
          ETCD_LISTEN_CLIENT_URLS=https://{address}:2379,https://127.0.0.1:2379\nETCD_ADVERTISE_CLIENT_URLS=https://{address}:2379\n\
@@ -116,7 +117,8 @@ impl Run {
         let count = if name == "scale-up" { 4 } else { 3 };
         let mut inventory =
             self.inventory.clone().unwrap_or_else(|| hosts(self.dir.path(), count, self.variables));
-        let (mut arguments, mut overrides) = (BTreeMap::new(), BTreeMap::new());
+        let mut arguments = BTreeMap::new();
+        let mut overrides = BTreeMap::new();
         match name {
             "restore" => {
                 arguments.insert("snapshot".to_owned(), "/srv/a.db".into());

@@ -53,8 +53,8 @@ const HOSTS: (&str, &str) = ("hosts.ini", "[etcd]\netcd1\n");
 fn value_in_file(text: &str) -> Option<Json> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text).unwrap();
-    let (given, known) =
-        ([format!("@{}", file.path().display())], Parameters::from([("value".into(), false)]));
+    let given = [format!("@{}", file.path().display())];
+    let known = Parameters::from([("value".into(), false)]);
     let hosts = runbook_inventory::load(
         &[runbook_inventory::InventorySpec::new("etcd1,")],
         &StdFiles::default(),

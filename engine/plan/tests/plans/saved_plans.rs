@@ -496,7 +496,8 @@ fn saves_absolute_paths() {
         value: "/home/ops/backup.db".to_owned(),
         from: ValueSource::Default,
     };
-    let (arguments, files) = (&planner.arguments, &planner.files);
+    let arguments = &planner.arguments;
+    let files = &planner.files;
     let saved = saved_arguments(&planner.checked, arguments, &[planned], files);
     assert_eq!(saved.arguments["snapshot"], "/home/ops/backup.db");
     assert_eq!(saved.arguments["bump"], "7");

@@ -45,7 +45,8 @@ pub fn progress_table(clusters: &[Progress], style: Style) -> String {
 pub fn progress_line(cluster: &Progress) -> String {
     let note = Some(&cluster.note).filter(|note| !note.is_empty());
     let note = note.map(|note| format!(": {note}")).unwrap_or_default();
-    let (wave, word) = (cluster.wave, cluster.phase.word());
+    let wave = cluster.wave;
+    let word = cluster.phase.word();
     escape(&format!("wave {wave}  {}: {word}{note}", cluster.name))
 }
 
@@ -55,7 +56,8 @@ pub fn waves_text(clusters: &[Progress], style: Style) -> String {
     let is_open = |wave: &&[Progress]| wave.iter().any(|c| c.phase < Phase::Done);
     let first_open = waves.iter().position(is_open).unwrap_or(waves.len());
     let first = first_open.saturating_sub(1).min(waves.len().saturating_sub(MAX_WAVES));
-    let (mut lines, mut room) = (Vec::new(), MAX_CLUSTERS);
+    let mut lines = Vec::new();
+    let mut room = MAX_CLUSTERS;
     for wave in waves.iter().skip(first).take(MAX_WAVES) {
         lines.push(wave_line(wave, style));
         // Clusters that only bake are counted in the wave's line.

@@ -60,7 +60,8 @@ pub(super) fn clauses<'a>(
     let groups = kinds.chunk_by(|a, b| (&a.1, a.2) == (&b.1, b.2)).map(|group| {
         let texts: Vec<_> = group.iter().map(|(text, ..)| text.clone()).collect();
         let hosts: Vec<_> = group[0].1.iter().copied().collect();
-        let (text, preposition) = (and_list(&texts), group[0].2);
+        let text = and_list(&texts);
+        let preposition = group[0].2;
         match naming {
             _ if hosts.is_empty() => text,
             Naming::Named => format!("{text} {preposition} {}", host_list(&hosts)),
@@ -155,7 +156,8 @@ fn phrase<'a>(
 
 /// Only its step's title says what a program does. The rounds of a loop over hosts share a clause.
 fn program_phrase<'a>(plan: &'a Plan, one: &'a PlacedAction<'a>) -> (String, Option<&'a HostName>) {
-    let (title, host) = (&one.step.title, &one.work.host);
+    let title = &one.step.title;
+    let host = &one.work.host;
     let hosts = plan.targets.values().flatten().chain(plan.members.keys());
     let mut titles = hosts.map(|named| (with_host_placeholder(title, named), named));
     match titles.find(|(general, _)| general != title) {
@@ -322,7 +324,8 @@ fn keys_phrase(plan: &Plan, restore: &KeyRestore, writes: &[&KeyRestore]) -> Str
     let backup = plan.forecast.backup.as_ref();
     let backup = backup.filter(|backup| backup.path == restore.source);
     let backup = backup.map(|backup| format!(" of {}", backup_name(backup)));
-    let (revision, backup) = (restore.revision, backup.unwrap_or_default());
+    let revision = restore.revision;
+    let backup = backup.unwrap_or_default();
     format!("resets {keys} to revision {revision}{backup}")
 }
 

@@ -227,8 +227,10 @@ pub(super) fn backup_name(backup: &RestoredBackup) -> String {
 }
 
 fn membership(work: &Work<'_>, naming: Naming) -> Option<String> {
-    let (mut added, mut removed) = (Vec::new(), Vec::new());
-    let (mut new_urls, mut old_urls) = (Vec::new(), Vec::new());
+    let mut added = Vec::new();
+    let mut removed = Vec::new();
+    let mut new_urls = Vec::new();
+    let mut old_urls = Vec::new();
     let actions = work.actions.iter().map(|one| &one.planned.action);
     for resource in actions.flat_map(|action| action.resources()) {
         if let Resource::Cluster(ClusterChange::AddMember { name, peer_urls, .. }) = resource {
@@ -241,7 +243,9 @@ fn membership(work: &Work<'_>, naming: Naming) -> Option<String> {
             old_urls.extend_from_slice(peer_urls);
         }
     }
-    let (plan, new, old) = (work.plan, and_list(&added), and_list(&removed));
+    let plan = work.plan;
+    let new = and_list(&added);
+    let old = and_list(&removed);
     let cluster = cluster_with_change_of_size(plan, naming);
     let starts = plan.steps().any(|step| step.quorum_after.healthy > 0);
     Some(match (added.is_empty(), removed.is_empty()) {

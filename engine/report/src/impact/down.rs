@@ -38,7 +38,8 @@ pub(super) fn lowest_quorum(plan: &Plan) -> Option<Quorum> {
 
 /// The statement, and the milliseconds without quorum if they are known.
 pub(super) fn predict(work: &Work<'_>) -> Measured {
-    let (plan, steps) = (work.plan, work.plan.step_quorums());
+    let plan = work.plan;
+    let steps = work.plan.step_quorums();
     let before = plan.quorum_before;
     if starts_without_cluster(plan) {
         let why = if creates_cluster(plan) { "there is no cluster yet" } else { absence(plan) };
@@ -113,7 +114,8 @@ fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> Measur
                 true => format!(" (with {}, not {})", bytes(rehearsal.size), bytes(backup.size)),
                 false => String::new(),
             };
-            let (took, day) = (duration(rehearsal.took_ms), day(rehearsal.at_s));
+            let took = duration(rehearsal.took_ms);
+            let day = day(rehearsal.at_s);
             format!(
                 ", {about} {took} by the rehearsal of {day}{size}, plus an election and the stop, which takes about {STOP_WITH_WATCHES_S} s if clients are watching"
             )

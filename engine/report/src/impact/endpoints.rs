@@ -17,7 +17,8 @@ struct LostEndpoints {
 impl LostEndpoints {
     fn new(work: &Work<'_>) -> Self {
         let plan = work.plan;
-        let (mut urls, mut voters) = (Vec::new(), 0);
+        let mut urls = Vec::new();
+        let mut voters = 0;
         for (host, member) in &plan.members {
             // True for each time that it joins, and false for each time that it leaves.
             let changes = work.actions.iter().filter_map(|one| {

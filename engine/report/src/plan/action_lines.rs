@@ -116,7 +116,8 @@ pub fn action_lines<'a>(plan: &Plan, step: &'a PlanStep, detail: Detail) -> Vec<
             join_certificates(&mut of_host, member, is_new);
         }
         // Lines that no earlier host has go before the next shared one.
-        let (mut own, mut next) = (Vec::new(), 0);
+        let mut own = Vec::new();
+        let mut next = 0;
         for line in of_host {
             let key = line.key();
             match lines[next..].iter().position(|(known, _)| *known == key) {

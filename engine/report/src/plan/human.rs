@@ -85,7 +85,9 @@ pub fn remaining_steps(plan: &Plan, first: usize, quorum: Quorum, style: Style) 
 }
 
 fn items(page: Page<'_>, items: Vec<Shown<'_>>, mut before: Quorum) -> String {
-    let (mut out, mut margin, style) = (String::new(), "", page.style);
+    let mut out = String::new();
+    let mut margin = "";
+    let style = page.style;
     for shown in items {
         let element = match shown {
             Shown::Item(item) => item,
@@ -319,7 +321,8 @@ fn step(page: Page<'_>, step: &PlanStep, margin: &str, before: Quorum) -> String
 }
 
 fn action(page: Page<'_>, line: &ActionRow, margin: &str) -> String {
-    let (style, inner) = (page.style, format!("{margin}    "));
+    let style = page.style;
+    let inner = format!("{margin}    ");
     let what = format!("{} {}", line.sign, escape(&line.what));
     let what = match line.tone {
         Tone::Plain => style.dim(what),

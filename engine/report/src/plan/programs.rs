@@ -17,7 +17,8 @@ pub(super) fn shell_program(action: &Action) -> Option<String> {
 /// The text for a program's line, and what has to follow it. A short program fits into its summary,
 /// together with its values.
 pub(super) fn beside_summary(planned: &PlannedAction) -> (String, Option<String>) {
-    let (action, summary) = (&planned.action, &planned.summary);
+    let action = &planned.action;
+    let summary = &planned.summary;
     let is_one_line = script(action).is_some_and(|script| script.lines().count() == 1);
     if !is_one_line || summary.chars().count() > WHOLE_SUMMARY {
         return ("run a shell command".to_owned(), shell_program(action));

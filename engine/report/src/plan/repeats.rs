@@ -73,7 +73,8 @@ impl<'p> Rounds<'p> {
 
     /// The rounds of this length that follow the first one, as long as the same words differ.
     fn later_rounds(&self, items: &[&PlanItem], length: usize) -> Vec<Replacements> {
-        let (first, mut found) = (self.text(&items[..length]), Vec::<Replacements>::new());
+        let first = self.text(&items[..length]);
+        let mut found = Vec::<Replacements>::new();
         for round in items.chunks_exact(length).skip(1) {
             let Some(replaced) = replacements(&first, &self.text(round)) else {
                 break;

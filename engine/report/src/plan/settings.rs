@@ -42,7 +42,8 @@ pub(crate) fn changed_settings(diff: &str) -> Option<String> {
 fn setting(line: &str) -> Option<(&str, &str)> {
     let line = line.strip_prefix("- ").unwrap_or(line).trim_end_matches(['\\', ' ']);
     let (name, value) = line.split_once(['=', ':'])?;
-    let (name, value) = (name.trim(), value.trim());
+    let name = name.trim();
+    let value = value.trim();
     let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
     (is_name && !name.is_empty() && !value.is_empty() && value.len() < 500).then_some((name, value))
 }
@@ -58,7 +59,8 @@ fn describe(name: &str, old: Option<&str>, new: Option<&str>) -> String {
     }) {
         return format!("{name} {}", if new.is_some() { "gets a new value" } else { "is removed" });
     }
-    let (old, new) = (old.unwrap_or("unset"), new.unwrap_or("unset"));
+    let old = old.unwrap_or("unset");
+    let new = new.unwrap_or("unset");
     // Of a list, such as that of the members, only the items that differ.
     let only = |own: &str, other: &str| {
         let items = own.split(',').filter(|item| !other.split(',').any(|known| known == *item));

@@ -177,7 +177,8 @@ pub(crate) fn step_row(
 }
 
 fn step_result(step: &PlanStep, tracker: &Tracker) -> StepResult {
-    let (status, view) = (StepStatus::new(step, tracker), tracker.steps.get(&step.number));
+    let status = StepStatus::new(step, tracker);
+    let view = tracker.steps.get(&step.number);
     let ended = view.filter(|view| view.end.is_some());
     let hosts = view.map(|view| host_results(view, tracker.is_read_only(step.number)));
     StepResult {

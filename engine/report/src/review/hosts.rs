@@ -69,7 +69,8 @@ fn host_row(plan: &Plan, host: &HostName, tracker: Option<&Tracker>) -> HostRow 
         let Some(work) = step.work.iter().find(|w| &w.host == host) else {
             continue;
         };
-        let (mut changes, mut unknown) = (0, 0);
+        let mut changes = 0;
+        let mut unknown = 0;
         for action in &work.actions {
             match action.change {
                 Change::Changes { .. } => changes += 1,

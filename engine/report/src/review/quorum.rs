@@ -78,7 +78,8 @@ pub(super) fn quorum_rows(plan: &Plan) -> Vec<QuorumRow> {
     }
     let mut out = Vec::new();
     let mut before = plan.quorum_before;
-    let (lowest, mut outage) = (lowest_quorums(plan), false);
+    let lowest = lowest_quorums(plan);
+    let mut outage = false;
     let mut is_absent = starts_without_cluster(plan);
     for item in &plan.items {
         match item {

@@ -113,7 +113,8 @@ fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
 
 /// The start of a step, or its end. None if it is skipped.
 fn step_text(step: usize, end: Option<StepEnd>, tracker: &Tracker) -> Option<String> {
-    let (number, all) = (tracker.shown_number(step), tracker.step_count(step));
+    let number = tracker.shown_number(step);
+    let all = tracker.step_count(step);
     let title = || format!("step {number}/{all} {}", escape(&tracker.step_title(step)));
     Some(match end {
         _ if tracker.is_skipped(step) => return None,
@@ -177,7 +178,8 @@ fn describe_outcomes(outcomes: &[Outcome], reads: bool) -> String {
 pub fn finished_step(step: usize, end: StepEnd, tracker: &Tracker) -> String {
     let view = tracker.steps.get(&step).filter(|view| !view.hosts.is_empty());
     let title = pad(&one_line(&tracker.step_title(step), 44), 44);
-    let (number, result) = (tracker.shown_number(step), step_result(step, end, tracker));
+    let number = tracker.shown_number(step);
+    let result = step_result(step, end, tracker);
     let result = match view {
         Some(view) => with_duration(result, view.took_ms),
         None => result.to_owned(),

@@ -145,7 +145,8 @@ impl Tracker {
 
     /// [`Self::health`] in color.
     pub fn styled_health(&self, style: Style) -> Option<String> {
-        let (quorum, health) = (self.current_quorum()?, self.health()?);
+        let quorum = self.current_quorum()?;
+        let health = self.health()?;
         Some(if quorum.holds() {
             style.good(health)
         } else if self.is_forming(quorum) {

@@ -136,7 +136,8 @@ impl Screen {
     }
 
     pub fn text(&self) -> String {
-        let (situation, advice) = (self.situation(), self.advice());
+        let situation = self.situation();
+        let advice = self.advice();
         if situation.is_empty() || advice.is_empty() {
             situation + &advice
         } else {
@@ -167,7 +168,8 @@ impl Screen {
 
     /// The answers to the last two questions. Nothing may be printed after them.
     pub fn advice(&self) -> String {
-        let (steps, style) = (&self.steps, self.style);
+        let steps = &self.steps;
+        let style = self.style;
         let mut lines = Vec::new();
         if self.is_verbose {
             lines.extend(self.reasoning.iter().map(|why| paragraph("", why, style)));

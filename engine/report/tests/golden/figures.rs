@@ -40,7 +40,8 @@ fn a_stopped_member_is_not_healthy() {
 
 #[test]
 fn a_step_takes_as_long_as_all_its_batches() {
-    let (step, end) = (stop_step(), StepEnd::Changed);
+    let step = stop_step();
+    let end = StepEnd::Changed;
     let records = stopped(&["etcd1", "etcd2", "etcd3"], vec![step_ended(step, end)]);
     let line = finished_step(step, end, &Tracker::fold(&records));
     assert!(line.ends_with("done in 1.0 s"), "{line}");
@@ -126,7 +127,8 @@ fn a_cluster_without_a_serving_member_is_down_unless_none_was_checked() {
 
 #[test]
 fn a_failed_step_gives_its_duration_before_its_reason() {
-    let (step, end) = (stop_step(), StepEnd::NotEnsured);
+    let step = stop_step();
+    let end = StepEnd::NotEnsured;
     let records = stopped(&["etcd1", "etcd2", "etcd3"], vec![step_ended(step, end)]);
     let line = finished_step(step, end, &Tracker::fold(&records));
     assert!(line.contains("FAILED after 1.0 s: an `ensure`"), "{line}");
@@ -141,7 +143,8 @@ fn a_repair_accounts_for_every_step_number() {
 
 #[test]
 fn an_action_that_failed_is_not_listed_as_done() {
-    let (plan, step) = (plan("restore"), stop_step());
+    let plan = plan("restore");
+    let step = stop_step();
     let stop = plan.steps().find(|one| one.number == step).unwrap();
     let change = format!("{} on etcd1", stop.work[0].actions[0].summary);
     let lines = |outcome| {

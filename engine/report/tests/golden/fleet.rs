@@ -76,7 +76,8 @@ fn the_live_view_fits_a_window() {
             ),
             _ => (at / 30 + 2, Phase::Waiting, ""),
         };
-        let (name, note) = (format!("eu-{at}"), note.to_owned());
+        let name = format!("eu-{at}");
+        let note = note.to_owned();
         Progress { name, wave, phase, note }
     };
     let style = Style { color: false, width: 80 };

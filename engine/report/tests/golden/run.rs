@@ -167,7 +167,8 @@ fn rolled_back_run_needs_another_file_for_its_snapshot() {
         _ => None,
     });
     let step = steps.min_by_key(|step| step.number).unwrap();
-    let (number, work) = (step.number, &mut step.work[0]);
+    let number = step.number;
+    let work = &mut step.work[0];
     work.actions[0].action = Action::SaveSnapshot {
         keys: runbook_model::key_coverage::PlannedKeys::default(),
         faults: Vec::new(),
@@ -185,7 +186,8 @@ fn rolled_back_run_needs_another_file_for_its_snapshot() {
     for event in crate::support::work(number, &host, false, vec![done()]) {
         tracker.apply(0, &event);
     }
-    let (reason, except) = ("no leader".to_owned(), Vec::new());
+    let reason = "no leader".to_owned();
+    let except = Vec::new();
     let end = RunEnd::RolledBack { reason: StopReason::Failure(reason), except };
     tracker.apply(0, &Event::RunEnded { end });
     let text = summary(&tracker, 0, TERMINAL, "");

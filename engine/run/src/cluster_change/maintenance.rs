@@ -197,7 +197,8 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
 
     pub(super) async fn cancel_downgrade(&self) -> Result<bool, ChangeError> {
         let voter = self.find_voter().await?;
-        let (storage, target) = (voter.status.storage_version, voter.status.downgrade_to);
+        let storage = voter.status.storage_version;
+        let target = voter.status.downgrade_to;
         if storage.is_some() && target.is_none() {
             return Ok(false);
         }

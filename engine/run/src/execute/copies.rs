@@ -91,7 +91,8 @@ impl HostCopies {
             return;
         }
         if !self.shared.progress().hosts.contains_key(host) {
-            let (shared, host) = (self.shared.clone(), host.clone());
+            let shared = self.shared.clone();
+            let host = host.clone();
             self.background.spawn(async move {
                 loop {
                     shared.world.sleep(TOUCH_INTERVAL_S * 1_000).await;
@@ -118,7 +119,8 @@ impl HostCopies {
     pub(super) async fn flush(&self, summary: &str) -> Option<HostError> {
         let mut tasks = JoinSet::new();
         for host in self.shared.answering_hosts() {
-            let (shared, summary) = (self.shared.clone(), summary.to_owned());
+            let shared = self.shared.clone();
+            let summary = summary.to_owned();
             tasks.spawn(async move { shared.send(&host, summary).await });
         }
         let mut errors = tasks.join_all().await.into_iter().filter_map(Result::err);
@@ -171,7 +173,8 @@ impl Shared {
 
     async fn send(&self, host: &HostName, summary: String) -> Result<(), HostError> {
         let update = JournalUpdate { summary, ..self.update_for(host) };
-        let (cluster, run) = (&self.cluster, &self.run);
+        let cluster = &self.cluster;
+        let run = &self.run;
         let answer = self.world.keep_journal(host, cluster, run, &update).await;
         match &answer {
             Ok(()) => self.confirm(host, &update),

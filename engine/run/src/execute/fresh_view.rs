@@ -56,7 +56,8 @@ impl Executor {
         // A program or a write test may have taken long since the view was made.
         if let Some(all) = passive.collect::<Option<Vec<_>>>() {
             all.into_iter().for_each(|needs| asked.merge(needs));
-            let (needs, view) = (asked, view.clone());
+            let needs = asked;
+            let view = view.clone();
             self.last_view = Some(LastView { needs, view });
         }
         Ok(Some(view))

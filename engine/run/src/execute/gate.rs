@@ -379,7 +379,8 @@ impl Executor {
             help.as_deref().or(verdict.help()).unwrap_or_default()
         );
         let refusal = overridden.is_none().then_some(why);
-        let (host, text) = (None, "data-kept".to_owned());
+        let host = None;
+        let text = "data-kept".to_owned();
         self.record(vec![Event::GuardChecked { step, host, text, verdict, overridden }])?;
         Ok(refusal)
     }

@@ -197,7 +197,9 @@ mod tests {
 
     #[test]
     fn changes_of_the_step_itself_are_no_reason_to_refuse() {
-        let (done, unfinished, fresh) = (host("etcd4"), host("etcd5"), host("etcd6"));
+        let done = host("etcd4");
+        let unfinished = host("etcd5");
+        let fresh = host("etcd6");
         let all = vec![done.clone(), unfinished.clone(), fresh.clone()];
         let started = [done.clone(), unfinished.clone()];
         let remaining = |guard, negated| {

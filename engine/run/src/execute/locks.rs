@@ -237,7 +237,8 @@ impl Executor {
         if keep {
             errors.extend(self.copies.flush("").await);
         } else if !self.state.locked.is_empty() {
-            let (locked, turn) = (self.state.locked.clone(), self.copies.turn());
+            let locked = self.state.locked.clone();
+            let turn = self.copies.turn();
             let mut hosts = Vec::new();
             for (host, answer) in release_locks(&self.world, &self.plan, locked, turn).await {
                 match answer {
@@ -347,7 +348,9 @@ pub(super) async fn release_locks(
 ) -> BTreeMap<HostName, Result<(), HostError>> {
     let mut tasks = JoinSet::new();
     for host in hosts {
-        let (world, names, run) = (world.clone(), lock_names(plan, &host), plan.run.clone());
+        let world = world.clone();
+        let names = lock_names(plan, &host);
+        let run = plan.run.clone();
         tasks.spawn(async move {
             let mut answer = Ok(());
             for name in names {

@@ -92,7 +92,8 @@ impl Executor {
             return Ok(None);
         }
         let all: Vec<_> = plan.members.keys().cloned().collect();
-        let (since, limit) = (Instant::now(), self.with_load_time(END_LIMIT_MS));
+        let since = Instant::now();
+        let limit = self.with_load_time(END_LIMIT_MS);
         let view = loop {
             let Some(view) = self.current_view(self.member_needs(&all)).await? else {
                 return Ok(Some(RunFailure::Interrupted));
@@ -175,7 +176,8 @@ impl Executor {
         hosts: &[HostName],
         limit_ms: u64,
     ) -> Result<Option<RunFailure>, RunError> {
-        let (since, limit) = (Instant::now(), self.with_load_time(limit_ms));
+        let since = Instant::now();
+        let limit = self.with_load_time(limit_ms);
         self.checks.failed.clear();
         let mut hosts = hosts.to_vec();
         while !hosts.is_empty() {
@@ -207,7 +209,8 @@ impl Executor {
         hosts: &[HostName],
         view: &View,
     ) -> BTreeMap<HostName, WriteError> {
-        let (mut errors, mut writes) = (BTreeMap::new(), JoinSet::new());
+        let mut errors = BTreeMap::new();
+        let mut writes = JoinSet::new();
         for (host, spec) in self.plan.members.iter().filter(|(host, _)| hosts.contains(host)) {
             let status = view.cluster.status(host).filter(|status| status.leader != 0);
             let Some(status) = status else {
@@ -219,7 +222,8 @@ impl Executor {
             if let Some(why) = self.new_alarm(host, status) {
                 errors.insert(host.clone(), WriteError::Refused(why));
             } else if !status.is_learner && !status.has_alarm("CORRUPT") {
-                let (world, spec) = (self.world.clone(), spec.clone());
+                let world = self.world.clone();
+                let spec = spec.clone();
                 writes.spawn(async move { (Box::pin(world.empty_write(&spec)).await, spec.host) });
             }
         }

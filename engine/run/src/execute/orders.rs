@@ -168,7 +168,8 @@ impl Executor {
             order.journal = self.copies.update_for(&host);
             let messages = Messages::take_from(&mut order, &self.plan.members);
             in_flight.insert(host.clone(), order.clone());
-            let (world, events) = (self.world.clone(), self.options.events.clone());
+            let world = self.world.clone();
+            let events = self.options.events.clone();
             match refusal.clone().filter(|_| mode == Mode::Send) {
                 None => running.spawn(deliver(world, host, order, mode, messages, events)),
                 Some(refusal) => running.spawn(std::future::ready(OrderResult {

@@ -19,7 +19,8 @@ impl Executor {
         order: &Order,
         messages: &[ProgramReport],
     ) -> Vec<Event> {
-        let (step, mut records) = (order.step, Vec::new());
+        let step = order.step;
+        let mut records = Vec::new();
         let mut reports = self.world.take_reports(host, order);
         reports.extend_from_slice(messages);
         reports.sort_by_key(|report| report.action);
@@ -34,7 +35,9 @@ impl Executor {
             let Some(Action::Shell { late, .. }) = order.actions.get(report.action) else {
                 continue;
             };
-            let (output, mut gave, mut withheld) = (report.output, None, None);
+            let output = report.output;
+            let mut gave = None;
+            let mut withheld = None;
             if let Some(name) = late.gives.clone() {
                 let key = (step, host.clone(), name.clone());
                 self.secret_outputs.remove(&key);
@@ -115,7 +118,8 @@ impl Executor {
                 step.title,
                 work.host
             );
-            let (step, host) = (step.number, work.host.clone());
+            let step = step.number;
+            let host = work.host.clone();
             self.record(vec![
                 Event::HostSkipped { step, host: host.clone(), reason },
                 Event::Warning { step, host, text },

@@ -70,7 +70,8 @@ impl Executor {
         let Some(verdict) = Hazard::verdict(&hazards.flatten().collect::<Vec<_>>()) else {
             return stopping.iter().find_map(|work| self.refuse_restart(step, &work.host, view));
         };
-        let (why, help) = (verdict.headline(), verdict.help().unwrap_or_default());
+        let why = verdict.headline();
+        let help = verdict.help().unwrap_or_default();
         Some(RunFailure::Refused(format!("{why}; {help}")))
     }
 
@@ -105,7 +106,8 @@ impl Executor {
         hosts: &[HostName],
         ahead: &Needs,
     ) -> Result<Option<RunFailure>, RunError> {
-        let (starts, mut needs) = (self.starts(step, hosts), self.start_needs(step, hosts));
+        let starts = self.starts(step, hosts);
+        let mut needs = self.start_needs(step, hosts);
         let difference = |view: &View| {
             let mut starts = starts.iter();
             starts.find_map(|(host, start)| start.difference(view, host))

@@ -44,7 +44,8 @@ impl Executor {
     ) -> Result<Option<RunFailure>, RunError> {
         let plan = self.plan.clone();
         let is_earlier = |(_, item): &(usize, &PlanItem)| !matches!(item, PlanItem::Step(other) if other.number == step.number);
-        let (mut has_left_own_round, mut is_undone) = (false, false);
+        let mut has_left_own_round = false;
+        let mut is_undone = false;
         for (at, item) in plan.items.iter().enumerate().skip_while(is_earlier) {
             match item {
                 PlanItem::Step(later) if has_left_own_round => {

@@ -73,7 +73,8 @@ impl Executor {
         step: &PlanStep,
         mut action: Action,
     ) -> Result<Option<RunFailure>, RunError> {
-        let (host, number) = (&input.host, self.plan.shown_number(step.number));
+        let host = &input.host;
+        let number = self.plan.shown_number(step.number);
         let lost = format!("`{}` is secret, so it wasn't stored", input.name);
         if !matches!(action, Action::Shell { read_only: true, .. }) && !self.options.repeat_unknown
         {
@@ -100,8 +101,8 @@ impl Executor {
             verified_next: None,
             empties_listed_member: false,
         };
-        let (events, mut stop) =
-            (tokio::sync::mpsc::unbounded_channel().0, self.options.stop.clone());
+        let events = tokio::sync::mpsc::unbounded_channel().0;
+        let mut stop = self.options.stop.clone();
         let end = tokio::select! {
             result = deliver(self.world.clone(), host.clone(), order.clone(), Mode::Send, Messages::default(), events) => result.end,
             () = stop.at_least(Stop::Now) => return Ok(Some(RunFailure::Interrupted)),

@@ -381,7 +381,9 @@ impl Executor {
             .filter(|task| task.mode == Mode::Follow)
             .map(|task| task.host.clone())
             .collect();
-        let (mut answered, mut lost, mut unknown) = (Vec::new(), None, None);
+        let mut answered = Vec::new();
+        let mut lost = None;
+        let mut unknown = None;
         for (host, end) in self.send(tasks).await? {
             match end {
                 OrderEnd::Reported(_) => answered.push(host),
@@ -443,7 +445,9 @@ impl Executor {
         unreachable_hosts: BTreeMap<HostName, HostError>,
         undo: bool,
     ) -> Result<Option<RunFailure>, RunError> {
-        let (mut failed, mut unreachable, mut pause) = (None, None, 0);
+        let mut failed = None;
+        let mut unreachable = None;
+        let mut pause = 0;
         for host in answered {
             match self.retry_delay_ms(step, host, undo) {
                 Ok(ms) => pause = pause.max(ms),

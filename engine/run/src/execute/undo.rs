@@ -163,7 +163,9 @@ impl Executor {
         step: &PlanStep,
         mut hosts: Vec<HostName>,
     ) -> Result<Result<Vec<HostName>, RunFailure>, RunError> {
-        let (mut restarts_member, mut restarts_any, mut runs_program) = (false, false, false);
+        let mut restarts_member = false;
+        let mut restarts_any = false;
+        let mut runs_program = false;
         let mut mentions_stop = false;
         for host in &hosts {
             let actions = undo_with_restarts(&self.plan, step, host, &self.state);

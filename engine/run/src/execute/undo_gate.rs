@@ -64,7 +64,8 @@ impl Executor {
             let Some(view) = self.view_of(&stake, None, Needs::default()).await? else {
                 return Ok(Some(RunFailure::Interrupted));
             };
-            let (hosts, kept) = (hosts.to_vec(), Kept::Others);
+            let hosts = hosts.to_vec();
+            let kept = Kept::Others;
             let why = unreachable(&Stake { hosts, kept }, &view);
             if let Some(why) = why.filter(|_| effects.contains(&DataEffect::Moves)) {
                 return Ok(Some(RunFailure::Unreachable(why)));
@@ -96,7 +97,8 @@ impl Executor {
 
     fn undo_stake(&self) -> Stake {
         let hosts = self.plan.members.keys().filter(|host| !self.moves_of_undo(host).is_empty());
-        let (hosts, kept) = (hosts.cloned().collect(), Kept::Others);
+        let hosts = hosts.cloned().collect();
+        let kept = Kept::Others;
         Stake { hosts, kept }
     }
 

@@ -67,7 +67,9 @@ impl<A: KeyApi> KeyWriter<'_, A> {
         planned: &PlannedKey,
         now: Option<&StoredKey>,
     ) -> Result<Decision, Problem> {
-        let (key, revision, written) = (&planned.key, mod_revision(now), self.written.get(0));
+        let key = &planned.key;
+        let revision = mod_revision(now);
+        let written = self.written.get(0);
         let is_ours = match (written, put.text()) {
             _ if written == Some(0) || revision == planned.found => return Ok(Decision::Nothing),
             (Some(written), _) => written == revision,

@@ -207,7 +207,8 @@ const STORED_EVENTS: &str = r#"{"event":"locked","hosts":["a"]}
 /// Reads a journal with these records, and valid checksums.
 fn read_records(records: &[String]) -> Result<Vec<Event>, JournalError> {
     let (_dir, runs) = sample_run();
-    let (mut chain, mut text) = ("runbook-journal-1".to_owned(), String::new());
+    let mut chain = "runbook-journal-1".to_owned();
+    let mut text = String::new();
     for (seq, fields) in records.iter().enumerate() {
         let open = format!(r#"{{"seq":{seq},"at_ms":1,{fields}"#);
         chain = sha256(format!("{chain}{open}}}").as_bytes())[..16].to_owned();

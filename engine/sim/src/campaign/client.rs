@@ -53,7 +53,9 @@ pub(super) fn start(world: &SimWorld, id: u64) -> Arc<Mutex<ClientWrites>> {
     let writes =
         Arc::new(Mutex::new(ClientWrites { acknowledged: existing_data(&before), count: 0 }));
     let cluster_exists = !existing_data(&before).is_empty();
-    let (shared, mut rng, mut number) = (writes.clone(), Rng::new(!id), 0);
+    let shared = writes.clone();
+    let mut rng = Rng::new(!id);
+    let mut number = 0;
     world.on_every_trigger(move |trigger, model| {
         if matches!(trigger, Trigger::MembersQueried(_)) && !rng.chance(WRITE_PERCENT) {
             return;
@@ -63,7 +65,8 @@ pub(super) fn start(world: &SimWorld, id: u64) -> Arc<Mutex<ClientWrites>> {
             return;
         };
         number += 1;
-        let (key, value) = (format!("client/{}", number % KEYS), number.to_string());
+        let key = format!("client/{}", number % KEYS);
+        let value = number.to_string();
         if model.put(&host, &key, &value) {
             let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
             shared.acknowledged.insert((cluster, key), value);

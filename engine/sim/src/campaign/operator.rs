@@ -122,9 +122,12 @@ impl<'a> SimulatedOperator<'a> {
     }
 
     fn inject_host_fault(&self, index: usize, at: &Trigger, host: &HostName, fault: &HostFault) {
-        let (host, fault, happened) = (host.clone(), fault.clone(), self.happened.clone());
-        let (world, transcript, journal) =
-            (self.world.clone(), self.transcript.clone(), self.journal.clone());
+        let host = host.clone();
+        let fault = fault.clone();
+        let happened = self.happened.clone();
+        let world = self.world.clone();
+        let transcript = self.transcript.clone();
+        let journal = self.journal.clone();
         let plan = self.start.plan.clone();
         self.world.on(at.clone(), move |model| {
             if let Some(happened) =
@@ -383,7 +386,8 @@ fn schedule_change(
     change: fn(&mut Model, &HostName),
 ) {
     let Some(ms) = ms else { return };
-    let (world, host) = (world.clone(), host.clone());
+    let world = world.clone();
+    let host = host.clone();
     tokio::spawn(async move {
         sleep(Duration::from_millis(ms)).await;
         world.edit(|model| change(model, &host));
@@ -398,7 +402,8 @@ fn repair(world: &SimWorld, transcript: &Transcript) {
                 continue;
             };
             host.latency_ms = 1;
-            let (powered, disconnected) = (host.powered, host.isolated || !host.reachable);
+            let powered = host.powered;
+            let disconnected = host.isolated || !host.reachable;
             if !powered {
                 transcript.add(format!("the operator turns {name} on"));
             } else if disconnected {

@@ -17,7 +17,8 @@ pub fn differences(before: &Model, after: &Model, disturbed: &BTreeSet<HostName>
     let ignore_none = |_: &str| false;
     let mut differences = Vec::new();
     let new_users = |name: &HostName| after.hosts[name].users.difference(&before.hosts[name].users);
-    let (images_before, images_after) = (before.image(), after.image());
+    let images_before = before.image();
+    let images_after = after.image();
     for (name, before) in &images_before {
         let Some(after) = images_after.get(name) else {
             continue;

@@ -227,7 +227,8 @@ impl Player {
             return;
         }
         // Weak, because the world owns the callback, and the player owns the world.
-        let (player, host) = (Arc::downgrade(self), host.clone());
+        let player = Arc::downgrade(self);
+        let host = host.clone();
         self.world.on(Trigger::OrderStarts(order), move |model| {
             model.apply_event(&host, event);
             if let Some(player) = player.upgrade() {

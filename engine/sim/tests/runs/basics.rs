@@ -25,8 +25,8 @@ fn a_restore_replaces_the_cluster_and_keeps_the_old_data() {
         assert_no_locks(&after);
         assert_eq!(after.second_clusters, Vec::<String>::new());
         for name in specs.keys() {
-            let (old, new) =
-                (before.running_member(name).unwrap(), after.running_member(name).unwrap());
+            let old = before.running_member(name).unwrap();
+            let new = after.running_member(name).unwrap();
             assert_ne!(old.cluster_id, new.cluster_id);
             assert_eq!(new.store.keys["colour"], "green");
             assert_eq!(new.store.revision, 1_002);

@@ -119,7 +119,8 @@ fn a_reboot_for_an_earlier_step_is_drained_too() {
         trial.steps();
         let before = trial.world.model();
         assert!(matches!(trial.roll_back().await, RunEnd::RolledBack { .. }));
-        let (steps, after) = (trial.steps(), trial.world.model());
+        let steps = trial.steps();
+        let after = trial.world.model();
         for n in 1..=3 {
             assert_eq!(after.hosts[&host(n)].boot, before.hosts[&host(n)].boot + 1);
             let round = format!("Drain etcd{n}, -Tune, Uncordon etcd{n}");
@@ -143,7 +144,8 @@ fn no_host_is_undone_without_its_setup_unless_the_operator_says_so() {
 
         let mut options = run_setup().options;
         options.overrides = [(WITHOUT_SETUP.to_owned(), "a test".to_owned())].into();
-        let (world, journal) = (Arc::new(trial.world.clone()), trial.journal.clone());
+        let world = Arc::new(trial.world.clone());
+        let journal = trial.journal.clone();
         let records = journal.records();
         let run = runbook_run::rollback(world, Box::new(journal), &records, options).await;
         assert!(matches!(run.unwrap().end, RunEnd::RolledBack { .. }));

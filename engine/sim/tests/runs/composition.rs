@@ -213,7 +213,8 @@ fn state(model: &Model) -> BTreeSet<String> {
             facts.insert(format!("{name}: {} {}", tool.path, tool.version));
         }
         for (unit, service) in &host.services {
-            let (running, enabled) = (service.running, service.enabled);
+            let running = service.running;
+            let enabled = service.enabled;
             facts.insert(format!("{name}: {unit} runs: {running}, enabled: {enabled}"));
             if let Some(etcd) = service.etcd.as_ref().filter(|_| running) {
                 facts.insert(format!("{name}: etcd {} {}", etcd.version, etcd.client_url));
@@ -328,7 +329,8 @@ fn a_later_runbook_sees_what_the_earlier_one_leaves() {
         ("deploy", "rolling-restart"),
         ("upgrade", "downgrade"),
     ] {
-        let (first, second) = (Shipped::named(first), Shipped::named(second));
+        let first = Shipped::named(first);
+        let second = Shipped::named(second);
         let judgment = judge(first, second, first.start);
         assert_eq!(judgment, Judgment::Same, "{}, {}", first.name, second.name);
     }
@@ -340,7 +342,8 @@ fn exec_lines(lines: &str, start: Start, arguments: &[(&str, &str)]) -> (Ending,
     // `-e` sets variables of the inventory, too.
     let pairs = arguments.iter().map(|(name, value)| format!("{name}={value}"));
     let names = arguments.iter().map(|(name, _)| ((*name).to_owned(), false));
-    let (pairs, names): (Vec<_>, _) = (pairs.collect(), names.collect());
+    let pairs: Vec<_> = pairs.collect();
+    let names = names.collect();
     inventory.add_extra_vars(&pairs, Some(&names), &StdFiles::default()).unwrap();
     let checked = check_lines(&format!("{lines}\non failure {{ pause }}"), "", 3).unwrap();
     let arguments = arguments.iter().map(|(name, value)| ((*name).to_owned(), (*value).into()));
@@ -434,7 +437,8 @@ fn an_uninstalled_member_only_starts_after_it_is_installed_again() {
 #[test]
 fn what_cannot_be_combined_is_refused_before_anything_changes() {
     let backup = "run \"backup.etcdrb\"\n";
-    let (replace, remove) = (Shipped::named("replace"), Shipped::named("scale-down"));
+    let replace = Shipped::named("replace");
+    let remove = Shipped::named("scale-down");
     for (lines, to, message) in [
         (backup.repeat(2), Some("x.db"), "would write `/home/ops/x.db` twice"),
         (format!("{backup}run \"move-data.etcdrb\""), Some("/srv/etcd"), "`to` has two meanings"),
@@ -493,8 +497,11 @@ fn all_pairs_end_like_two_commands_or_are_refused() {
     let chosen = std::env::var("FIRST").ok();
     let is_chosen =
         |name: &str| chosen.as_deref().is_none_or(|all| all.split(',').any(|one| one == name));
-    let (mut violations, mut refusals) = (String::new(), String::new());
-    let (mut same, mut refused, mut impossible) = (0, 0, 0);
+    let mut violations = String::new();
+    let mut refusals = String::new();
+    let mut same = 0;
+    let mut refused = 0;
+    let mut impossible = 0;
     for first in SHIPPED.iter().filter(|first| is_chosen(first.name)) {
         for second in SHIPPED {
             let judgments = judge_pair(first, second);

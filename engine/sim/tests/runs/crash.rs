@@ -209,8 +209,9 @@ fn the_intent_is_recorded_before_the_work_starts() {
         for number in 1..=3 {
             for step in 1..=6 {
                 for undo in [false, true] {
-                    let (shared_journal, triggered, host) =
-                        (journal.clone(), triggered.clone(), host(number));
+                    let shared_journal = journal.clone();
+                    let triggered = triggered.clone();
+                    let host = host(number);
                     let trigger = Trigger::OrderStarts(OrderRef { host: host.clone(), step, undo });
                     world.on(trigger, move |_| {
                         let intent = Event::WorkIntended { step, host, attempt: 1, undo };

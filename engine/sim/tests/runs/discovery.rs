@@ -31,7 +31,8 @@ fn complete_after(
     ask: impl Fn(&mut ProbeRequest),
 ) -> Option<Observation> {
     run(async {
-        let (world, mut specs) = (Arc::new(SimWorld::new(cluster(3))), specs(3));
+        let world = Arc::new(SimWorld::new(cluster(3)));
+        let mut specs = specs(3);
         let needs = needs_of(&specs);
         let view = observe(&world, &needs, &specs, 10).await;
         discover(specs.get_mut(&host(2)).unwrap());

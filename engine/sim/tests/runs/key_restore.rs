@@ -129,7 +129,9 @@ struct Case {
 
 impl Case {
     fn new(script: Vec<(Option<usize>, Fault)>) -> Self {
-        let (mut source, mut live, mut keys) = (Store::empty(), Store::empty(), Vec::new());
+        let mut source = Store::empty();
+        let mut live = Store::empty();
+        let mut keys = Vec::new();
         for (number, key) in (0..KEYS).map(name).enumerate() {
             let write = [KeyWrite::Create, KeyWrite::Overwrite, KeyWrite::Delete][number % 3];
             if write != KeyWrite::Delete {
@@ -278,11 +280,13 @@ fn names_the_keys_that_it_leaves_alone() {
 
 #[test]
 fn writes_nothing_to_another_cluster_or_without_the_old_values() {
-    let (mut other, mut unsaved) = (Case::new(Vec::new()), Case::new(Vec::new()));
+    let mut other = Case::new(Vec::new());
+    let mut unsaved = Case::new(Vec::new());
     other.restore.cluster_id = Some("c2".to_owned());
     unsaved.backup = Saved(Store::empty());
     for (case, why) in [(other, "belongs to cluster c1"), (unsaved, "nothing could undo")] {
-        let (before, outcome) = (case.keys(), case.run(false).outcome);
+        let before = case.keys();
+        let outcome = case.run(false).outcome;
         assert!(
             matches!(&outcome, Outcome::Failed { reason, .. } if reason.contains(why)),
             "{outcome:?}"

@@ -97,7 +97,8 @@ fn only_one_of_two_simultaneous_runs_continues() {
         let mut second = first.clone();
         second.run = "r2".to_owned();
         let world = SimWorld::new(before);
-        let (one, two) = (MemoryJournal::new(), MemoryJournal::new());
+        let one = MemoryJournal::new();
+        let two = MemoryJournal::new();
         let (a, b) = tokio::join!(run_plan(&world, &one, &first), run_plan(&world, &two, &second));
         let mut codes = [a.unwrap().end.exit_code(), b.unwrap().end.exit_code()];
         codes.sort_unstable();

@@ -54,7 +54,8 @@ fn step_item(number: usize, title: &str, work: Vec<HostWork>) -> PlanItem {
 
 /// Adds a member to a cluster of `n`: as a learner, which is then started and promoted.
 fn scale_up(n: usize) -> Plan {
-    let (all, new) = (specs(n + 1), member_spec(n + 1));
+    let all = specs(n + 1);
+    let new = member_spec(n + 1);
     let through = members(&specs(n));
     let write = |path: &str, content: String| {
         let write_file = Action::WriteFile {
@@ -315,7 +316,8 @@ fn comparable_state(model: &Model) -> Vec<impl PartialEq + std::fmt::Debug + use
 
 #[test]
 fn a_scale_up_can_be_resumed_after_a_kill_at_any_record() {
-    let (before, plan) = (with_spare_host(3), scale_up(3));
+    let before = with_spare_host(3);
+    let plan = scale_up(3);
     let (expected, records) = run_without_crash(&before, &plan);
     for kill_at in 0..records {
         for written in [false, true] {

@@ -305,7 +305,8 @@ pub fn assert_no_locks(model: &Model) {
 /// Checks that all members have the same data and files as before the run.
 pub fn assert_unchanged(model: &Model, before: &Model) {
     for name in before.hosts.keys() {
-        let (now, then) = (model.running_member(name), before.running_member(name));
+        let now = model.running_member(name);
+        let then = before.running_member(name);
         assert_eq!(now, then, "`{name}`");
         let files = |m: &Model| m.hosts[name].files.clone();
         assert_eq!(files(model), files(before), "files of `{name}`");

@@ -111,7 +111,8 @@ fn members_in_static_pods_start_one_after_the_other() {
             vec![action(start, vec![])]
         });
         let start = PlanItem::Step(Box::new(step(1, "Start", Strategy::Parallel, work)));
-        let (world, journal) = (SimWorld::new(with_manifests()), MemoryJournal::new());
+        let world = SimWorld::new(with_manifests());
+        let journal = MemoryJournal::new();
         run_plan(&world, &journal, &plan(&specs, vec![start])).await.unwrap();
         let order = journal.records().into_iter().filter_map(|record| match record.event {
             Event::WorkIntended { .. } => Some('('),
@@ -136,7 +137,8 @@ fn an_undo_restarts_a_static_pod_after_its_files_are_back() {
         });
         let change = step(1, "Change", Strategy::Parallel, work);
         let plan = plan(&specs, vec![PlanItem::Step(Box::new(change.clone()))]);
-        let (world, journal) = (SimWorld::new(with_manifests()), MemoryJournal::new());
+        let world = SimWorld::new(with_manifests());
+        let journal = MemoryJournal::new();
         let done = run_plan(&world, &journal, &plan).await.unwrap();
         assert_eq!(runbook_run::undo_actions(&plan, &change, &host(1), &done.state), undo);
     });
@@ -145,7 +147,8 @@ fn an_undo_restarts_a_static_pod_after_its_files_are_back() {
 #[test]
 fn a_rollback_restores_all_static_pods() {
     run(async {
-        let (specs, model) = (specs(3), with_manifests());
+        let specs = specs(3);
+        let model = with_manifests();
         let stop = on_each(&specs, |_| {
             vec![action(pod_action(ServiceState::Stopped), vec![pod_action(ServiceState::Running)])]
         });
@@ -226,7 +229,8 @@ fn a_warning_does_not_stop_the_run() {
         ] {
             let mut model = cluster(3);
             model.hosts.get_mut(&host(1)).unwrap().etcd_servers = etcd_servers;
-            let (world, journal) = (SimWorld::new(model), MemoryJournal::new());
+            let world = SimWorld::new(model);
+            let journal = MemoryJournal::new();
             let done = run_plan(&world, &journal, &compare).await.unwrap();
             assert_eq!(done.end, RunEnd::Done { changed: false });
             let verdicts: Vec<_> = journal

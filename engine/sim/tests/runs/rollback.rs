@@ -218,7 +218,8 @@ fn does_not_move_the_data_of_a_running_member() {
 #[test]
 fn restarts_members_again_after_their_configuration_is_undone() {
     run(async {
-        let (specs, before) = (specs(3), cluster(3));
+        let specs = specs(3);
+        let before = cluster(3);
         let plan = change_plan(&specs);
         let world = SimWorld::new(before.clone());
         world.inject(order(3, 1, false), Fault::Fails { action: 1 });

@@ -14,7 +14,8 @@ use super::plans::*;
 /// Checks that the cluster is healthy before and after `between`, and expects that it no longer is.
 fn assert_noticed(between: PlanItem) {
     run(async {
-        let (world, specs) = (SimWorld::new(cluster(3)), specs(3));
+        let world = SimWorld::new(cluster(3));
+        let specs = specs(3);
         let ensure = PlanItem::Ensure(Box::new(healthy(&specs, 0)));
         let mut plan = plan(&specs, vec![ensure.clone(), between, ensure]);
         plan.on_failure = OnFailure::Pause;
@@ -48,7 +49,8 @@ fn a_condition_after_a_question_looks_again() {
 #[test]
 fn conditions_in_a_row_ask_each_member_once() {
     run(async {
-        let (world, specs) = (SimWorld::new(cluster(3)), specs(3));
+        let world = SimWorld::new(cluster(3));
+        let specs = specs(3);
         let ensure = |guard| PlanItem::Ensure(Box::new(guard));
         let members = members(&specs);
         let same_hash = guard("same-hash(members)", Guard::SameHash { members }, None);

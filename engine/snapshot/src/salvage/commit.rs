@@ -95,7 +95,8 @@ impl<'f> Commit<'f> {
     /// The compacted revisions, if the root of its records may be from an earlier commit. Such a root
     /// leads to leaves from before the compaction, and nothing shows which records should be gone.
     pub fn doubted(&self, file: &ScannedFile<'_>) -> Ranges {
-        let (end, history) = (self.end(), Revision::after(self.compacted()));
+        let end = self.end();
+        let history = Revision::after(self.compacted());
         let is_suspect = self.has_misfit || end == history;
         let is_older = if self.sound.contains(end) {
             self.ends_before_leaf(file)
@@ -200,7 +201,8 @@ impl<'f, 'a> Walk<'f, 'a> {
         read: impl Fn(&[u8]) -> LeafEntries<'_>,
         mut add: impl FnMut(Entry<'_>, u64),
     ) -> io::Result<bool> {
-        let (file, mut bytes) = (self.file, Vec::new());
+        let file = self.file;
+        let mut bytes = Vec::new();
         self.leaves(Child::root(root), &mut |position, child| {
             file.load(position, &mut bytes)?;
             let LeafEntries { sound, is_whole } = read(&bytes);
@@ -214,7 +216,9 @@ impl<'f, 'a> Walk<'f, 'a> {
     }
 
     fn commit(&mut self, root: u64) -> io::Result<Commit<'f>> {
-        let (mut listed, mut commit, mut keys) = (Vec::new(), Commit::default(), None);
+        let mut listed = Vec::new();
+        let mut commit = Commit::default();
+        let mut keys = None;
         self.entries(root, node::buckets, |entry, position| {
             listed.push((
                 entry.key.to_vec(),
@@ -256,8 +260,9 @@ impl<'f, 'a> Walk<'f, 'a> {
         root: u64,
         inline: Option<u64>,
     ) -> io::Result<()> {
-        let (file, history, mut sound) =
-            (self.file, Revision::after(commit.compacted()), Vec::new());
+        let file = self.file;
+        let history = Revision::after(commit.compacted());
+        let mut sound = Vec::new();
         let mut visit = |position, child: Child<'_>| {
             let Some((leaf, mut range)) = file.leaf_at(position).zip(child.revisions()) else {
                 let mut bytes = Vec::new();

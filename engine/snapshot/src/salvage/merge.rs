@@ -27,7 +27,9 @@ pub(super) fn merge(parts: &[Part<'_>], sink: Sink<'_>) -> Result<Vec<Revision>,
     let mut leaves: Vec<(&Leaf, &Part<'_>)> =
         parts.iter().flat_map(|part| part.leaves.iter().map(move |leaf| (*leaf, part))).collect();
     leaves.sort_by_key(|(leaf, _)| leaf.first);
-    let (mut pending, mut disputed, mut bytes) = (BTreeMap::new(), Vec::new(), Vec::new());
+    let mut pending = BTreeMap::new();
+    let mut disputed = Vec::new();
+    let mut bytes = Vec::new();
     let mut voters: Vec<Range<Revision>> = Vec::new();
     for (at, (leaf, part)) in leaves.iter().enumerate() {
         let next = leaves.get(at + 1).map_or(Revision::END, |(leaf, _)| leaf.first);

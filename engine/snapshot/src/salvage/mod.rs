@@ -201,7 +201,8 @@ fn attempt<'f>(
     suppliers: &'f [Supplier<'f>],
     log: Option<&Wal>,
 ) -> io::Result<Attempt<'f>> {
-    let (own, end) = (&suppliers[0], commit.end());
+    let own = &suppliers[0];
+    let end = commit.end();
     let has_later_records = own.file.leaves.iter().any(|leaf| leaf.last >= end);
     let is_continued = match log.zip(commit.index()) {
         Some((log, index)) => {
@@ -215,7 +216,8 @@ fn attempt<'f>(
     let has_end = commit.sound.contains(end)
         && !is_short
         && (is_continued || commit.is_last && !has_later_records);
-    let (mut holes, mut doubted) = (commit.sound.complement(), Ranges::default());
+    let mut holes = commit.sound.complement();
+    let mut doubted = Ranges::default();
     if !has_end {
         // An older version of the last leaf may end within a transaction.
         let known = commit.leaves.last().map_or(Revision::START, |leaf| {
@@ -264,8 +266,8 @@ fn has_later_puts(
     end: Revision,
 ) -> io::Result<bool> {
     let later = log.entries.puts.iter().filter(|(own, _)| *own > index);
-    let (later, mut bytes): (HashSet<_>, _) =
-        (later.map(|(_, digest)| *digest).collect(), Vec::new());
+    let later: HashSet<_> = later.map(|(_, digest)| *digest).collect();
+    let mut bytes = Vec::new();
     for leaf in file.leaves.iter().filter(|leaf| leaf.last >= end) {
         file.load(leaf.position, &mut bytes)?;
         let records =

@@ -28,7 +28,8 @@ pub(super) fn write(
     report: &mut Salvage,
 ) -> Result<(), SalvageError> {
     let Attempt { commit, selection, .. } = attempt;
-    let (mut pages, mut records) = (Pages::new(out).map_err(SalvageError::Write)?, Tree::default());
+    let mut pages = Pages::new(out).map_err(SalvageError::Write)?;
+    let mut records = Tree::default();
     let mut last_put = None;
     report.revision = commit.compacted();
     let disputed = merge(&selection.parts, &mut |revision, entry, origin| {
@@ -115,7 +116,8 @@ impl Salvage {
 fn missing(holes: &Ranges, unproven: &Ranges) -> Vec<RevisionRange> {
     let each = holes.iter().filter_map(|hole| {
         let within = unproven.overlapping(&hole);
-        let (start, end) = (within.first()?.start, within.last()?.end);
+        let start = within.first()?.start;
+        let end = within.last()?.end;
         let last = (end != Revision::END).then(|| end.main - i64::from(end.sub == 0));
         Some(RevisionRange { first: start.main.max(1), last })
     });

@@ -24,9 +24,12 @@ pub fn first_contradiction(
     replayed: &dyn ReadAt,
     wal: &Wal,
 ) -> Result<Option<i64>, ReadError> {
-    let (corrupt, replayed) = (ScannedFile::scan(corrupt)?, ScannedFile::scan(replayed)?);
-    let (own, result) = (Commit::all(&corrupt)?, Commit::all(&replayed)?);
-    let (latest, result) = (&own[0], &result[0]);
+    let corrupt = ScannedFile::scan(corrupt)?;
+    let replayed = ScannedFile::scan(replayed)?;
+    let own = Commit::all(&corrupt)?;
+    let result = Commit::all(&replayed)?;
+    let latest = &own[0];
+    let result = &result[0];
 
     // A WAL that breaks off can't give the last records, and the salvage reports that.
     let must_arrive = WalFault::find(Some(wal), latest.index()).is_none();
@@ -39,7 +42,8 @@ pub fn first_contradiction(
     let current: HashSet<_> = current.map(|leaf| leaf.position).collect();
 
     let mut records = Records::new(&replayed, &result.leaves);
-    let (mut first, mut bytes) = (Revision::END, Vec::new());
+    let mut first = Revision::END;
+    let mut bytes = Vec::new();
     for leaf in corrupt.leaves.iter().filter(|leaf| leaf.is_whole) {
         corrupt.load(leaf.position, &mut bytes)?;
         for entry in node::records(&bytes).sound {

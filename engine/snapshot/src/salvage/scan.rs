@@ -86,7 +86,8 @@ impl<'a> ScannedFile<'a> {
             roots: Vec::new(),
             misplaced: HashMap::new(),
         };
-        let (mut position, mut bytes) = (0, Vec::new());
+        let mut position = 0;
+        let mut bytes = Vec::new();
         while position < file.pages() {
             let mut step = 1;
             if let Some(header) = file.load(position, &mut bytes)? {
@@ -119,7 +120,8 @@ impl<'a> ScannedFile<'a> {
         if !has_trailer(self.size) {
             return Ok(false);
         }
-        let (mut digest, mut bytes) = (StreamDigest::default(), Vec::new());
+        let mut digest = StreamDigest::default();
+        let mut bytes = Vec::new();
         for position in 0..self.pages() {
             bytes.clear();
             self.append(position, &mut bytes)?;
@@ -168,7 +170,8 @@ impl<'a> ScannedFile<'a> {
     }
 
     fn append(&self, position: u64, bytes: &mut Vec<u8>) -> io::Result<()> {
-        let (offset, end) = (position * self.page_size, bytes.len());
+        let offset = position * self.page_size;
+        let end = bytes.len();
         bytes.resize(end + self.page_size.min(self.size - offset) as usize, 0);
         self.source.read_exact_at(&mut bytes[end..], offset)
     }

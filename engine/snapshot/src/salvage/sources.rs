@@ -76,7 +76,8 @@ pub(super) fn judge(
     other: &ScannedFile<'_>,
     is_of_cluster: bool,
 ) -> io::Result<Usage> {
-    let (commits, theirs) = (Commit::all(own)?, Commit::all(other)?);
+    let commits = Commit::all(own)?;
+    let theirs = Commit::all(other)?;
     if theirs.iter().any(skips_revisions) {
         return Ok(Usage::Unused(Unused::LacksWrites));
     }
@@ -145,7 +146,9 @@ fn agreement(
         Some((leaf, &other.leaves[theirs[near]]))
             .filter(|(_, near)| near.first <= leaf.last && leaf.first <= near.last)
     });
-    let (mut last, mut ours, mut bytes) = (None, Vec::new(), Vec::new());
+    let mut last = None;
+    let mut ours = Vec::new();
+    let mut bytes = Vec::new();
     for (leaf, near) in pairs.take(COMPARED_LEAVES) {
         own.load(leaf.position, &mut ours)?;
         other.load(near.position, &mut bytes)?;

@@ -137,7 +137,8 @@ mod tests {
 
     #[test]
     fn follows_the_changes_that_etcd_applies() {
-        let (a, b) = ((ADD_VOTER, 1, "a"), (ADD_VOTER, 2, "b"));
+        let a = (ADD_VOTER, 1, "a");
+        let b = (ADD_VOTER, 2, "b");
         assert_eq!(voters(&[a, b, (REMOVE, 1, "")], 3), [2]);
         assert_eq!(voters(&[a, b, (REMOVE, 1, "")], 1), [1, 2]);
         assert_eq!(voters(&[a, (ADD_VOTER, 2, "a")], 2), [1]);
@@ -147,8 +148,9 @@ mod tests {
 
     #[test]
     fn a_refused_promotion_gives_no_vote() {
-        let (a, learner, promote) =
-            ((ADD_VOTER, 1, "a"), (ADD_LEARNER, 2, "b"), (ADD_VOTER, 2, ""));
+        let a = (ADD_VOTER, 1, "a");
+        let learner = (ADD_LEARNER, 2, "b");
+        let promote = (ADD_VOTER, 2, "");
         let update = (UPDATE, 2, "b");
         assert_eq!(voters(&[a, learner, update, promote], 4), [1]);
         assert_eq!(voters(&[a, learner, promote, update], 4), [1, 2]);

@@ -111,7 +111,8 @@ mod tests {
     #[test]
     fn only_a_learner_that_is_listed_as_a_voter_is_settled() {
         let node = |attributes: Value| json!({"Children": {"raftAttributes": {"Value": attributes.to_string()}}});
-        let (voter, learner) = (node(json!({"peerURLs": ["a"]})), node(json!({"isLearner": true})));
+        let voter = node(json!({"peerURLs": ["a"]}));
+        let learner = node(json!({"isLearner": true}));
         let members = json!({"members": {"Children": {"a": voter, "b": voter, "c": learner}}});
         let store = json!({"Root": {"Children": {"0": {"Children": members}, "1": {}}}});
         let raft = RaftConfig { voters: [10].into(), learners: [11, 12].into() };

@@ -9,7 +9,8 @@ impl Wal {
     /// The original log can't be used for this. It needs a `.snap` file that may be gone, its member
     /// may have no vote, and its commit index isn't synced, so it lags behind what was confirmed.
     pub fn for_replay(&self, member_id: u64, cluster_id: u64) -> Vec<u8> {
-        let (mut out, mut crc) = (Vec::new(), 0);
+        let mut out = Vec::new();
+        let mut crc = 0;
         let mut write = |kind, data: Vec<u8>| {
             out.extend(frame(kind, crc, &data));
             crc = crc32c::crc32c_append(crc, &data);

@@ -164,7 +164,8 @@ fn finds_wrong_order_and_unreachable_pages() {
         image.put_u16(freelist + COUNT, 1);
     });
     let mut image = image();
-    let (leaf, freelist) = (image.at(PageUse::Leaf, 0), image.at(PageUse::Freelist, 0));
+    let leaf = image.at(PageUse::Leaf, 0);
+    let freelist = image.at(PageUse::Freelist, 0);
     image.put_u64(freelist + FIRST + 8, (leaf / 1024) as u64);
     assert_eq!(
         codes(&image.snapshot()),

@@ -27,7 +27,8 @@ fn state(history: &KeyHistory, at: i64, memory: usize) -> Vec<(Vec<u8>, Vec<u8>)
 }
 
 fn try_cut(bytes: &[u8], at: i64) -> Result<(NamedTempFile, Cut), CutError> {
-    let (source, out) = (NamedTempFile::new().unwrap(), NamedTempFile::new().unwrap());
+    let source = NamedTempFile::new().unwrap();
+    let out = NamedTempFile::new().unwrap();
     std::fs::write(&source, bytes).unwrap();
     let cut = cut(source.path(), at, Allow::default(), out.as_file())?;
     let verified = verify(out.path(), None, Allow::default()).unwrap();
@@ -46,7 +47,8 @@ fn cuts_have_the_hashes_that_members_reported() {
         let is_current =
             |hash: &MemberHash| hash.compact_revision.max(1) == history.oldest_revision();
         for member in fixture.hashes().into_iter().filter(is_current) {
-            let (at, compacted) = (member.revision, member.compact_revision);
+            let at = member.revision;
+            let compacted = member.compact_revision;
             let (file, _) = try_cut(&fixture.bytes, at).unwrap();
             let found = hash_kv(file.path(), at, compacted).unwrap();
             assert_eq!(found, member.hash, "{} at {at}", fixture.name);
@@ -110,7 +112,8 @@ fn writes_trees_of_three_levels_and_always_the_same_bytes() {
 fn reads_around_damage_but_never_cuts_it() {
     let whole = snapshot(puts(200, &[b'v'; 500]));
     let at = whole.windows(10).position(|w| w == b"key-000100").unwrap();
-    let (mut lost_page, mut changed_value) = (whole.clone(), whole.clone());
+    let mut lost_page = whole.clone();
+    let mut changed_value = whole.clone();
     lost_page[at / 4096 * 4096..][..4096].fill(0);
     changed_value[at + 100] = b'w';
     for (bytes, keys, what) in [(lost_page, 180..199, "page"), (changed_value, 199..200, "SHA-256")]
@@ -137,9 +140,11 @@ proptest! {
         chosen in any::<prop::sample::Index>(),
         memory in 0..3_000_usize,
     ) {
-        let (mut entries, mut states) = (Vec::new(), vec![State::new()]);
+        let mut entries = Vec::new();
+        let mut states = vec![State::new()];
         for ((key, size), at) in writes.into_iter().zip(2..) {
-            let (key, mut next) = (vec![key, 0xff], states.last().unwrap().clone());
+            let key = vec![key, 0xff];
+            let mut next = states.last().unwrap().clone();
             entries.push(match size.map(|size| vec![at as u8; size]) {
                 None if next.remove(&key).is_some() => {
                     ([revision(at, 0), b"t".to_vec()].concat(), record(&key, 0, 0, 0, b""))
@@ -153,7 +158,8 @@ proptest! {
             states.push(next);
         }
         let index = chosen.index(states.len());
-        let (at, expected) = (index as i64 + 1, Vec::from_iter(states[index].clone()));
+        let at = index as i64 + 1;
+        let expected = Vec::from_iter(states[index].clone());
         let bytes = snapshot(entries);
         let (file, _) = try_cut(&bytes, at).unwrap();
         prop_assert!(state(&KeyHistory::of_source(bytes).unwrap(), at, memory) == expected);

@@ -90,7 +90,8 @@ fn report_has_the_last_hash_kv() {
 fn ids_match_a_restored_cluster() {
     for version in VERSIONS {
         let expected = ids(version);
-        let (token, cluster) = (expected["token"].as_str(), expected["cluster"].as_str());
+        let token = expected["token"].as_str();
+        let cluster = expected["cluster"].as_str();
         let id = cluster_id(token.unwrap(), cluster.unwrap()).unwrap();
         assert_eq!(expected["cluster-id"], format!("{id:x}"), "{version}");
         let urls = ["http://127.0.0.1:2380"];

@@ -16,7 +16,8 @@ fn image(count: i64, value: u8) -> TestImage {
 }
 
 fn without_page_of(image: &TestImage, text: &str) -> Vec<u8> {
-    let (mut bytes, start) = (image.bytes.clone(), image.find(text.as_bytes()) / PAGE * PAGE);
+    let mut bytes = image.bytes.clone();
+    let start = image.find(text.as_bytes()) / PAGE * PAGE;
     bytes[start..start + PAGE].fill(0);
     bytes
 }
@@ -64,7 +65,8 @@ fn only_the_same_history_fills_a_hole() {
 /// What each function that writes a snapshot makes of this one.
 fn rewritten(snapshot: &[u8]) -> [Vec<u8>; 5] {
     let original = tempfile::NamedTempFile::new().unwrap();
-    let (path, allow) = (original.path(), Allow::default());
+    let path = original.path();
+    let allow = Allow::default();
     std::fs::write(path, snapshot).unwrap();
     let out = [(); 5].map(|()| tempfile::NamedTempFile::new().unwrap());
     cut(path, 400, allow, out[0].as_file()).unwrap();
@@ -113,7 +115,8 @@ fn a_replay_has_to_give_the_records_that_are_left() {
         let replayed = with_compaction(replayed.clone(), compacted_at).bytes;
         first_contradiction(&corrupt.as_slice(), &replayed.as_slice(), &wal).unwrap()
     };
-    let (all, corrupt) = (puts(500, &[1; 100]), image(500, 1));
+    let all = puts(500, &[1; 100]);
+    let corrupt = image(500, 1);
     assert_eq!(contradiction(&corrupt, &all, 1, 77), None);
 
     let mut shifted = all.clone();

@@ -231,7 +231,8 @@ fn header(id: u64, kind: PageUse, count: u16, overflow: u32) -> Vec<u8> {
 }
 
 fn leaf_data(entries: &[(u32, Vec<u8>, Vec<u8>)]) -> Vec<u8> {
-    let (mut elements, mut data): (Vec<u8>, Vec<u8>) = (Vec::new(), Vec::new());
+    let mut elements: Vec<u8> = Vec::new();
+    let mut data: Vec<u8> = Vec::new();
     for (index, (flags, key, value)) in entries.iter().enumerate() {
         let pos = (entries.len() - index) * 16 + data.len();
         for field in [*flags, pos as u32, key.len() as u32, value.len() as u32] {
@@ -245,7 +246,8 @@ fn leaf_data(entries: &[(u32, Vec<u8>, Vec<u8>)]) -> Vec<u8> {
 }
 
 fn branch_data(children: &[(Vec<u8>, u64)]) -> Vec<u8> {
-    let (mut elements, mut data): (Vec<u8>, Vec<u8>) = (Vec::new(), Vec::new());
+    let mut elements: Vec<u8> = Vec::new();
+    let mut data: Vec<u8> = Vec::new();
     for (index, (key, id)) in children.iter().enumerate() {
         let pos = (children.len() - index) * 16 + data.len();
         elements.extend((pos as u32).to_le_bytes());

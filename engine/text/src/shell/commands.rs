@@ -121,7 +121,8 @@ impl Scanner<'_> {
     /// Reads what follows `case`. The `)` after a pattern closes nothing.
     fn case(&mut self) -> Scanned {
         let unclosed = Err(Refusal::Unclosed("`case`"));
-        let (_subject, keyword) = (self.token()?, self.token_after_line_breaks()?);
+        let _subject = self.token()?;
+        let keyword = self.token_after_line_breaks()?;
         if !matches!(keyword, Token::Word(word) if word.is_keyword("in")) {
             return unclosed;
         }
@@ -215,7 +216,8 @@ impl Scanner<'_> {
         let strips_tabs = arrows == 2 && self.eat("-");
         while arrows < 2 && self.eat(">&|") {}
         while self.eat(" \t") {}
-        let (word, index) = (self.word()?, self.documents.len());
+        let word = self.word()?;
+        let index = self.documents.len();
         let mut document = Document { strips_tabs, ..Document::default() };
         match arrows {
             2 => {
@@ -254,7 +256,8 @@ impl Scanner<'_> {
 
     fn document_lines(&mut self, index: usize) -> Vec<Item> {
         let document = &self.documents[index];
-        let (mut text, mut is_continued) = (Vec::new(), false);
+        let mut text = Vec::new();
+        let mut is_continued = false;
         for mut line in self.items[self.at..].split_inclusive(|item| *item == Item::Char('\n')) {
             self.at += line.len();
             while document.strips_tabs && line.first() == Some(&Item::Char('\t')) {

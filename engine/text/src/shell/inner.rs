@@ -173,7 +173,8 @@ fn inner_shells(words: &[Word]) -> Vec<(InnerShell, Source<'_>)> {
     }
     let is_wrapped = is_one_of(words, &WRAPPERS);
     for at in 0..words.len() {
-        let (name, arguments) = (program_name(&words[at..]), &words[at + 1..]);
+        let name = program_name(&words[at..]);
+        let arguments = &words[at + 1..];
         let is_command = at == 0 || is_wrapped;
         let other = InnerShell::Other(name.clone());
         match name.as_str() {

@@ -18,7 +18,8 @@ pub fn invocations(script: &str, variables: &[(String, String)]) -> Vec<Vec<Stri
 /// Every word outside of comments, also in quoted texts, here-documents and the variables' values:
 /// any of them may be a program for another shell. `--dir=/a` also mentions `/a`.
 pub fn mentions(script: &str, variables: &[(String, String)]) -> Vec<String> {
-    let (script, mut found) = (with_values(script, variables), Vec::new());
+    let script = with_values(script, variables);
+    let mut found = Vec::new();
     for text in [&script].into_iter().chain(variables.iter().map(|(_, value)| value)) {
         let items: Vec<_> = text.chars().map(Item::Char).collect();
         collect_mentions(&items, 0, &mut found);

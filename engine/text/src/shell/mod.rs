@@ -26,7 +26,8 @@ use self::scanner::{Item, Scanner};
 
 /// The place of each value in a program, in order. Each part is text, or None for a value.
 pub fn places<'a>(parts: impl IntoIterator<Item = Option<&'a str>>) -> Vec<Result<Place, Refusal>> {
-    let (mut items, mut count) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut count = 0;
     for part in parts {
         match part {
             Some(text) => items.extend(text.chars().map(Item::Char)),

@@ -160,7 +160,8 @@ impl Scanner<'_> {
 
     /// Reads up to the bracket that closes an expression.
     fn arithmetic(&mut self, open: char, close: char) -> Scanned {
-        let (mut word, mut depth) = (Word::default(), 0_usize);
+        let mut word = Word::default();
+        let mut depth = 0_usize;
         loop {
             match self.next().ok_or(Refusal::Unclosed("expression"))? {
                 Item::Char(c) if c == open => depth += 1,
@@ -268,7 +269,8 @@ impl Scanner<'_> {
 /// In quoted backticks, bash looks for the `)` of each `$(`, even if that is only text. Meanwhile, it
 /// takes any `'` for a quote, because it hasn't removed the backslashes yet.
 fn check_substitutions(program: &[Item]) -> Scanned {
-    let (mut depth, mut in_quotes) = (0_usize, false);
+    let mut depth = 0_usize;
+    let mut in_quotes = false;
     for pair in program.windows(2) {
         match pair {
             [_, Item::Char('\'')] if depth > 0 => in_quotes = !in_quotes,

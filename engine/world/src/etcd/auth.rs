@@ -103,7 +103,8 @@ async fn is_enabled(client: &Client) -> Result<bool, Error> {
 }
 
 async fn read(client: Client, logins: &Logins) -> Result<AuthState, Error> {
-    let (mut auth, mut state) = (client.auth_client(), AuthState::default());
+    let mut auth = client.auth_client();
+    let mut state = AuthState::default();
     let users = auth.user_list().await?;
     for names in users.users().chunks(CALLS_AT_ONCE) {
         let calls: Vec<_> = names.iter().map(|name| read_user(&client, name)).collect();
@@ -174,7 +175,8 @@ pub(super) async fn send(client: Client, change: &AuthChange) -> Result<(), Erro
         AuthChange::AddRole { role } => auth.role_add(role).await.map(drop),
         AuthChange::DeleteRole { role } => auth.role_delete(role).await.map(drop),
         AuthChange::SetPermission { role, keys, permission } => {
-            let (start, end) = (keys.start.0.clone(), keys.end.0.clone());
+            let start = keys.start.0.clone();
+            let end = keys.end.0.clone();
             let Some(permission) = permission else {
                 let options = RoleRevokePermissionOptions::new().with_range_end(end);
                 return auth.role_revoke_permission(role, start, Some(options)).await.map(drop);

@@ -238,7 +238,8 @@ fn load_identity(cert: PathBuf, key: &Path) -> Result<Option<Identity>, Credenti
             return Err(CredentialsError::Incomplete { present: key.to_owned(), absent: cert });
         }
     }
-    let (cert_pem, key_pem) = (read(&cert)?, read(key)?);
+    let cert_pem = read(&cert)?;
+    let key_pem = read(key)?;
     identity(cert, &cert_pem, &key_pem).map(Some).map_err(|error| match error {
         // The certificate was fine.
         CredentialsError::Invalid {

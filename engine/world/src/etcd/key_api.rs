@@ -75,7 +75,8 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
         mut visit: impl FnMut(KeyName, &StoredKey) -> Result<(), E>,
     ) -> Result<(), RangeError<E>> {
         let prefix = &query.prefix;
-        let (mut first, wanted) = (prefix.0.clone(), revision);
+        let mut first = prefix.0.clone();
+        let wanted = revision;
         let end = if query.is_exact {
             [&prefix.0[..], b"\0"].concat()
         } else {
@@ -85,7 +86,8 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
             let options = GetOptions::new().with_range(end.clone()).with_limit(PAGE_SIZE);
             let options = options.with_revision(revision.unwrap_or(0));
             let get = |mut client: KvClient| {
-                let (first, options) = (first.clone(), options.clone());
+                let first = first.clone();
+                let options = options.clone();
                 async move { client.get(first, Some(options)).await }
             };
             let page = match self.call(host, "get", get).await {
@@ -141,10 +143,12 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
         }
         let digest = |found: &KeyValue| with_values.then(|| put_digest(found.key(), found.value()));
         let options = options.with_revision(revision).with_limit(page_size);
-        let (mut all, mut first) = (BTreeMap::new(), vec![0]);
+        let mut all = BTreeMap::new();
+        let mut first = vec![0];
         loop {
             let get = |mut client: KvClient| {
-                let (first, options) = (first.clone(), options.clone());
+                let first = first.clone();
+                let options = options.clone();
                 async move { client.get(first, Some(options)).await }
             };
             let page = self.call(host, "get", get).await?;
@@ -169,7 +173,8 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
             })
         };
         let last = read_at(0).await?.header().map_or(1, |header| header.revision());
-        let (mut low, mut high) = (1, last);
+        let mut low = 1;
+        let mut high = last;
         while low < high {
             let middle = low.midpoint(high);
             match read_at(middle).await {
@@ -233,7 +238,8 @@ impl<F: Forward> KeyApi for MemberKeys<'_, F> {
         writes: &[GuardedWrite<'_>],
     ) -> Result<Option<Vec<i64>>, FailedCall> {
         let write = |mut client: KvClient| async move {
-            let (mut guards, mut changes) = (Vec::new(), Vec::new());
+            let mut guards = Vec::new();
+            let mut changes = Vec::new();
             for GuardedWrite { key, expected, value } in writes {
                 guards.push(Compare::mod_revision(key.0.clone(), CompareOp::Equal, *expected));
                 changes.push(match value {

@@ -52,8 +52,8 @@ pub async fn member_probe<F: Forward>(
             MemberProbe::Serving(Box::new(status))
         }
         Err(CallError::Timeout { .. }) => {
-            let (endpoint, limit) =
-                (ClientEndpoint::new(spec, Route::Direct), ShortDuration(limit));
+            let endpoint = ClientEndpoint::new(spec, Route::Direct);
+            let limit = ShortDuration(limit);
             let detail =
                 format!("{endpoint} accepted the request but didn't respond within {limit}");
             ConnectError::new(SilentCause::Timeout, detail).into()

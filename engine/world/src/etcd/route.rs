@@ -396,7 +396,8 @@ impl<F: Forward> Routes<F> {
     }
 
     async fn through_ssh(&self, attempt: &Attempt<'_>) -> Result<MemberConnection, ConnectError> {
-        let (host, began) = (&attempt.spec.host, Instant::now());
+        let host = &attempt.spec.host;
+        let began = Instant::now();
         let logged_in = self.forward.log_in(host).await;
         logged_in.map_err(|e| ConnectError::new(SilentCause::HostUnreachable, e.to_string()))?;
         let attempt = &Attempt { deadline: attempt.deadline + began.elapsed(), ..*attempt };
@@ -437,7 +438,8 @@ impl<F: Forward> Routes<F> {
 
     async fn piped(&self, attempt: &Attempt<'_>) -> Result<MemberConnection, ConnectError> {
         let spec = attempt.spec;
-        let (host, endpoint) = (&spec.host, ClientEndpoint::new(spec, Route::Piped));
+        let host = &spec.host;
+        let endpoint = ClientEndpoint::new(spec, Route::Piped);
         let address = spec.address_from_host();
         let pipe = Box::pin(self.forward.pipe(host, &address, spec.client_port));
         let (cause, detail) = match timeout_at(attempt.deadline, pipe).await {
@@ -487,7 +489,8 @@ impl Attempt<'_> {
         route: Route,
     ) -> Result<MemberConnection, ConnectError> {
         let endpoint = ClientEndpoint::new(self.spec, route);
-        let (spec, credentials) = (self.spec, self.credentials);
+        let spec = self.spec;
+        let credentials = self.credentials;
         // Boxed, because it's a large future, and each route would hold a copy.
         let establish = MemberConnection::establish;
         Box::pin(establish(stream, spec, endpoint, credentials, self.deadline)).await

@@ -141,7 +141,8 @@ impl<'a> Container<'a> {
             }
         }
         for variable in items(&self.spec["env"]) {
-            let (name, from) = (text(&variable["name"]), &variable["valueFrom"]);
+            let name = text(&variable["name"]);
+            let from = &variable["valueFrom"];
             if from.is_null() {
                 let value = command.expand(text(&variable["value"]));
                 command.set(name, Some(&value));

@@ -22,7 +22,9 @@ const ANNOUNCE: [&str; 4] = ["/bin/sh", "-c", r#"echo; exec "$@""#, "sh"];
 
 pub(super) fn launcher(kubectl: Arc<Kubectl>, host: HostName, pod: String) -> Launcher {
     Box::new(move |words| {
-        let (kubectl, host, pod) = (Arc::clone(&kubectl), host.clone(), pod.clone());
+        let kubectl = Arc::clone(&kubectl);
+        let host = host.clone();
+        let pod = pod.clone();
         Box::pin(async move { launch(&kubectl, &host, &pod, &words).await })
     })
 }
@@ -71,7 +73,8 @@ pub(super) async fn run(
 ) -> Result<Result<Vec<u8>, Vec<u8>>, KubectlError> {
     if let Some(mut command) = start_through_proxy(kubectl, host, pod, words).await {
         drop(command.input);
-        let (mut output, mut errors) = (Vec::new(), Vec::new());
+        let mut output = Vec::new();
+        let mut errors = Vec::new();
         tokio::try_join!(
             command.output.read_to_end(&mut output),
             command.errors.read_to_end(&mut errors)

@@ -217,7 +217,8 @@ mod tests {
             server.send(message.clone()).await.unwrap();
         }
         drop(server);
-        let (mut output, mut errors) = (String::new(), String::new());
+        let mut output = String::new();
+        let mut errors = String::new();
         command.output.read_to_string(&mut output).await.unwrap();
         command.errors.read_to_string(&mut errors).await.unwrap();
         (output, errors, command.has_succeeded.await.unwrap())

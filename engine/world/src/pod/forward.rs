@@ -68,7 +68,8 @@ impl Pod {
             return Err(KubectlError::failed(format!("its pod isn't running ({phase})")));
         }
 
-        let (pod, ports) = (format!("pod/{}", self.name), format!(":{port}"));
+        let pod = format!("pod/{}", self.name);
+        let ports = format!(":{port}");
         let words = ["port-forward", "--address=127.0.0.1", &pod, &ports];
         let mut retries = Retries::default();
         let (listener, rest) = loop {

@@ -110,7 +110,9 @@ fn read_errors(
 ) -> watch::Receiver<()> {
     let (sender, receiver) = watch::channel(());
     std::thread::spawn(move || {
-        let (_sender, mut errors, mut chunk) = (sender, errors?, [0; 4096]);
+        let _sender = sender;
+        let mut errors = errors?;
+        let mut chunk = [0; 4096];
         while let Ok(length @ 1..) = errors.read(&mut chunk) {
             let mut text = text.lock().ok()?;
             let room = MAX_ERROR_BYTES.saturating_sub(text.len());

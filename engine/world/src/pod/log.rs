@@ -139,7 +139,8 @@ fn parse(text: &str, now: Timestamp, pid: u32, filter: &LogFilter) -> LogFacts {
         if log_patterns().any(|pattern| said.contains(pattern)) {
             log.notable.push(text.clone());
         }
-        let (speaker, age_s) = (Speaker::Etcd, now.as_second() - at.as_second());
+        let speaker = Speaker::Etcd;
+        let age_s = now.as_second() - at.as_second();
         log.lines.push(LogLine { speaker, age_s, text });
     }
     log.lines.drain(..log.lines.len().saturating_sub(TAIL_LINES));

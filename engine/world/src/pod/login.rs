@@ -47,9 +47,11 @@ pub(super) fn log_in(
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()?;
-    let (started, output) = (Instant::now(), read_errors(&mut child));
-    let (mut is_attended, mut has_exited, mut errors) =
-        (operator.has_terminal, false, String::new());
+    let started = Instant::now();
+    let output = read_errors(&mut child);
+    let mut is_attended = operator.has_terminal;
+    let mut has_exited = false;
+    let mut errors = String::new();
     loop {
         match output.recv_timeout(POLL) {
             Ok(text) => {

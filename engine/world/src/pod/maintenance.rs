@@ -185,7 +185,8 @@ impl Pod {
     }
 
     async fn await_maintenance_pod(&self) -> Result<Arc<Value>, KubectlError> {
-        let (name, deadline) = (self.maintenance_name(), Instant::now() + START_LIMIT);
+        let name = self.maintenance_name();
+        let deadline = Instant::now() + START_LIMIT;
         let mut failing_since = None;
         loop {
             let found = self.maintenance_pod(Duration::ZERO).await?;
@@ -223,7 +224,8 @@ impl Pod {
 
     /// A kubelet that has just started doesn't know its pods yet, although the API shows them as running.
     pub(super) async fn execute(&self, words: &[&str]) -> Result<Vec<u8>, KubectlError> {
-        let (name, deadline) = (self.maintenance_name(), Instant::now() + KUBELET_LIMIT);
+        let name = self.maintenance_name();
+        let deadline = Instant::now() + KUBELET_LIMIT;
         loop {
             let running = exec::run(&self.kubectl, &self.host, &name, words);
             let error = match self.kubectl.in_time(running).await?? {
@@ -284,7 +286,8 @@ impl Pod {
     pub(super) async fn delete_maintenance_pod(&self) -> Result<(), KubectlError> {
         self.has_shell.store(false, Ordering::Relaxed);
         self.link.stop().await;
-        let (name, deadline) = (self.maintenance_name(), Instant::now() + DELETE_LIMIT);
+        let name = self.maintenance_name();
+        let deadline = Instant::now() + DELETE_LIMIT;
         while let Some(pod) = self.maintenance_pod(Duration::ZERO).await? {
             if Instant::now() > deadline {
                 return Err(failed(format!("the pod `{name}` doesn't end")));
@@ -355,7 +358,8 @@ fn start_failure(pod: &Value) -> Option<&Value> {
     let containers =
         items(&status["initContainerStatuses"]).chain(items(&status["containerStatuses"]));
     let states = containers.flat_map(|container| {
-        let (now, last) = (&container["state"], &container["lastState"]);
+        let now = &container["state"];
+        let last = &container["lastState"];
         [&now["terminated"], &last["terminated"], &now["waiting"]]
     });
     let has_failed = |state: &&Value| {

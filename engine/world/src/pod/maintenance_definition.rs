@@ -150,7 +150,8 @@ impl<'a> Template<'a> {
     /// Secrets are left out, and so is whatever would change how the tools work.
     fn variables(self) -> Vec<Value> {
         let copied = items(&self.container["env"]).filter_map(|variable| {
-            let (name, from) = (text(&variable["name"]), &variable["valueFrom"]);
+            let name = text(&variable["name"]);
+            let from = &variable["valueFrom"];
             if name == "PATH"
                 || name == "TMPDIR"
                 || name.starts_with("LD_")
@@ -264,7 +265,8 @@ mod tests {
             {"name": "made", "mountPath": "/etcd/certs"},
             {"name": "token", "mountPath": TOKEN_DIR},
         ]});
-        let (pod, container) = (&pod, &container);
+        let pod = &pod;
+        let container = &container;
         let template = Template { pod, container };
         assert_eq!(template.claim("/etcd/data"), Some(("data-etcd-0", "/etcd")));
         assert_eq!(template.claim("/etcd2"), None);

@@ -20,8 +20,8 @@ const ONLY_FOR_MEMBER: [&str; 4] = [
 /// `set` may be null. The pod's own metadata isn't copied, because controllers and network plugins keep
 /// their state there.
 pub(super) fn metadata(member: Template<'_>, set: &Value, services: &[Value]) -> Value {
-    let (name, template) =
-        (text(&member.pod["metadata"]["name"]), &set["spec"]["template"]["metadata"]);
+    let name = text(&member.pod["metadata"]["name"]);
+    let template = &set["spec"]["template"]["metadata"];
     let mut selected = Vec::new();
     for selectors in [
         &set["spec"]["selector"],

@@ -42,8 +42,8 @@ impl Container<'_> {
         let spec = &template.pod["spec"];
         // Sidecars are listed among the init containers.
         for container in items(&spec["containers"]).chain(items(&spec["initContainers"])) {
-            let (hook, is_own) =
-                (&container["lifecycle"]["preStop"], container == template.container);
+            let hook = &container["lifecycle"]["preStop"];
+            let is_own = container == template.container;
             let script = match command(hook)[..] {
                 [path] if is_own => self.file(path).await.ok(),
                 _ => None,
@@ -148,7 +148,8 @@ mod tests {
     #[test]
     fn notes_follow_the_data() {
         let claim = tempfile::tempdir().unwrap();
-        let (data, note) = (claim.path().join("data"), claim.path().join("member_removal.log"));
+        let data = claim.path().join("data");
+        let note = claim.path().join("member_removal.log");
         let run = |verb, id| {
             let status = Command::new("sh")
                 .args(["-c", POD_NOTES, "notes", verb])

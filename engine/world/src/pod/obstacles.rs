@@ -176,7 +176,8 @@ impl Pod {
     }
 
     async fn identity(&self, pod: &Value, spec: &MemberSpec) -> Result<Value, KubectlError> {
-        let (container, mut facts) = (Container::of(self, pod)?, PodFacts::default());
+        let container = Container::of(self, pod)?;
+        let mut facts = PodFacts::default();
         container.read_settings(&mut facts).await;
         let settings = ["data-dir", "wal-dir", "initial-advertise-peer-urls"]
             .map(|flag| facts.etcd.settings.get(flag));
@@ -223,7 +224,8 @@ impl Pod {
         });
         join_all(checks).await.into_iter().collect::<Checked>()?;
         // With a body, the server ignores the options in the URL.
-        let (hold, deletion) = (hold_patch(template.pod, ""), json!({"dryRun": ["All"]}));
+        let hold = hold_patch(template.pod, "");
+        let deletion = json!({"dryRun": ["All"]});
         let (created, held, deleted) = tokio::join!(
             self.admitted_definition(template, spec, None),
             self.dry_run(Method::PATCH, &self.name, &hold),
@@ -335,7 +337,8 @@ fn denial(what: &str, error: &KubectlError) -> PodObstacle {
 }
 
 fn check_pod(template: Template<'_>, facts: &PodFacts, spec: &MemberSpec) -> Checked {
-    let (pod, settings) = (template.pod, &facts.etcd.settings);
+    let pod = template.pod;
+    let settings = &facts.etcd.settings;
     unless(
         !is_deleted(pod) || has_finalizer(pod),
         "its pod is being deleted",
@@ -377,7 +380,8 @@ fn check_pod(template: Template<'_>, facts: &PodFacts, spec: &MemberSpec) -> Che
 
 /// Only a kubelet that works can prove that a pod has ended.
 fn check_node(node: &Value) -> Checked {
-    let (name, status) = (text(&node["metadata"]["name"]), &node["status"]);
+    let name = text(&node["metadata"]["name"]);
+    let status = &node["status"];
     unless(
         is_ready(node),
         format!("its node {name} isn't Ready, so nothing would prove that the member has stopped"),
@@ -397,7 +401,8 @@ fn check_owner(set: &Value) -> Checked {
     if let Some(owner) =
         items(&set["metadata"]["ownerReferences"]).find(|owner| owner["controller"] == true)
     {
-        let (kind, owner) = (text(&owner["kind"]), text(&owner["name"]));
+        let kind = text(&owner["kind"]);
+        let owner = text(&owner["name"]);
         let what = format!("the StatefulSet {name} belongs to the {kind} {owner}");
         return Err(obstacle(what, "use that object's operator, which could undo a run's work"));
     }
@@ -419,7 +424,8 @@ fn check_claim(claim: &Value) -> Checked {
 }
 
 fn check_peer_certificates(template: Template<'_>, facts: &PodFacts, spec: &MemberSpec) -> Checked {
-    let (settings, help) = (&facts.etcd.settings, "replace the member as its chart describes");
+    let settings = &facts.etcd.settings;
+    let help = "replace the member as its chart describes";
     unless(
         !spec.peer_url().starts_with("https")
             || settings.is_on("peer-cert-file")

@@ -61,7 +61,8 @@ impl Records {
         journal: &JournalUpdate,
         now_s: i64,
     ) -> Result<(), Fenced> {
-        let (run, turn) = (&lock.run, journal.turn);
+        let run = &lock.run;
+        let turn = journal.turn;
         self.check_turn(run, turn)?;
         if self.lock.is_some() && !self.is_held_by(run) {
             return Err(self.lock.clone());
@@ -142,8 +143,9 @@ mod tests {
 
     #[test]
     fn only_the_latest_process_of_one_run_has_the_lock() {
-        let (first, second, mut records) =
-            (process("a", "ann"), process("a", "bob"), Records::default());
+        let first = process("a", "ann");
+        let second = process("a", "bob");
+        let mut records = Records::default();
         records.take(&first, &turn(0), 0).unwrap();
         assert_eq!(records.take(&process("b", "bob"), &turn(0), 0), Err(Some(first.clone())));
         assert_eq!(records.take(&second, &turn(0), 0), Err(Some(first)));

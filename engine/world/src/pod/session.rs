@@ -238,7 +238,8 @@ mod tests {
 
     #[test]
     fn websockets_are_only_tried_on_a_direct_way_to_the_server() {
-        let (direct, nothing) = (json!({"server": "https://a:6443"}), ("", ""));
+        let direct = json!({"server": "https://a:6443"});
+        let nothing = ("", "");
         for (cluster, variable) in [
             (&json!({"server": "https://a/k8s/clusters/b"}), nothing),
             (&json!({"proxy-url": "socks5://b"}), nothing),

@@ -10,7 +10,8 @@ use super::hold::{HELD_BY, has_finalizer};
 use super::{items, text};
 
 pub(super) fn read(object: &Value, container: &str) -> PodFacts {
-    let (metadata, status) = (&object["metadata"], &object["status"]);
+    let metadata = &object["metadata"];
+    let status = &object["status"];
     let own = items(&status["containerStatuses"]).find(|found| found["name"] == container);
     let own = own.unwrap_or(&Value::Null);
     let condition = |kind: &str| items(&status["conditions"]).find(|found| found["type"] == kind);

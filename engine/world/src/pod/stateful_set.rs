@@ -31,8 +31,8 @@ impl StatefulSet {
         limit_s: Option<u32>,
         settings: WorldSettings,
     ) -> Result<Self, HostError> {
-        let (kubectl, host) =
-            (Kubectl::new(&options, limit_s, Arc::new(settings)), HostName::new(name));
+        let kubectl = Kubectl::new(&options, limit_s, Arc::new(settings));
+        let host = HostName::new(name);
         let object = match kubectl.get(&host, Kind::StatefulSet, name, Duration::ZERO).await {
             Ok(object) => object,
             Err(KubectlError { fault, detail }) => {

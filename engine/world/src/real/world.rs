@@ -102,7 +102,8 @@ impl RealWorld {
             .map(link)
             .chain(pods.map(|(host, pod)| (host, HostAccess::Pod(pod))))
             .collect();
-        let (credentials, user) = (settings.credentials.clone(), settings.etcd_user.clone());
+        let credentials = settings.credentials.clone();
+        let user = settings.etcd_user.clone();
         let tools_file = settings.tools_file.clone();
         let beside_tools = |extension| Some(tools_file.as_ref()?.with_extension(extension));
         let known_routes = settings.known_routes.clone();
@@ -192,7 +193,8 @@ impl RealWorld {
     pub async fn connect(&self, hosts: &[HostName]) -> BTreeMap<HostName, Result<(), HostError>> {
         let mut set = JoinSet::new();
         for host in hosts {
-            let (host, link) = (host.clone(), self.state.link(host));
+            let link = self.state.link(host);
+            let host = host.clone();
             set.spawn(async move {
                 let result = match link {
                     Ok(link) => link.connect().await,

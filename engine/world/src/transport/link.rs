@@ -381,7 +381,8 @@ impl Link {
         let mut waiting =
             (self.session_permits.available_permits() == 0).then(|| self.idle.make_room());
         let permit = Arc::clone(&self.session_permits).acquire_owned().await.ok();
-        let (started, mut retried) = (Instant::now(), false);
+        let started = Instant::now();
+        let mut retried = false;
         loop {
             let session = self.session().await.map_err(LinkError::NotSent)?;
             let asked = Instant::now();

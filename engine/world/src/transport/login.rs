@@ -89,7 +89,8 @@ impl Login<'_> {
     ) -> Result<bool, HostError> {
         // ConnectTimeout covers the connection and the banner, but not a jump host or a key
         // exchange that hangs.
-        let (limit_s, master) = (self.limit_s() + 10, ssh.id());
+        let limit_s = self.limit_s() + 10;
+        let master = ssh.id();
         loop {
             let next = async { questions?.next().await.ok() };
             let question = tokio::select! {
@@ -106,7 +107,8 @@ impl Login<'_> {
                 // Without an answer, ssh would try an empty password.
                 Err(detail) => {
                     terminate(ssh).await;
-                    let (host, user) = (self.host.clone(), self.user().to_owned());
+                    let host = self.host.clone();
+                    let user = self.user().to_owned();
                     return Err(HostError::LoginRefused { host, user, detail });
                 }
             }
@@ -156,7 +158,8 @@ impl Login<'_> {
     }
 
     fn command(&self) -> Command {
-        let (connection, settings) = (self.connection, self.settings);
+        let connection = self.connection;
+        let settings = self.settings;
         let mut ssh = Command::new(connection.ssh_program.as_deref().unwrap_or("ssh"));
         // Without -v, a master discards what its jump host says.
         ssh.args(["-M", "-f", "-N", "-T", "-v", "-S"])

@@ -42,7 +42,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn logins_wait_for_each_other_but_not_for_a_dead_host() {
-        let (places, began) = (Semaphore::new(1), Instant::now());
+        let places = Semaphore::new(1);
+        let began = Instant::now();
         let login = |seconds| {
             take_turn(&places, async move {
                 let started = began.elapsed().as_secs();

@@ -175,13 +175,15 @@ async fn start_master(
                 tokio::time::sleep(backoff(attempt)).await
             }
             SshFailure::Dropped => {
-                let (host, detail) = (host.clone(), logs.last_lines());
+                let host = host.clone();
+                let detail = logs.last_lines();
                 return Err(HostError::Unreachable { host, detail });
             }
             // The connection's time ran out while someone was typing for the jump host.
             SshFailure::TimedOut if attempt == 0 && !login.answered.is_empty() => {}
             SshFailure::TimedOut => {
-                let (host, limit_s) = (host.clone(), login.limit_s());
+                let host = host.clone();
+                let limit_s = login.limit_s();
                 return Err(HostError::Timeout { host, limit_s });
             }
             SshFailure::Final(HostError::LoginRefused { host, user, .. })
@@ -261,7 +263,9 @@ fn known_fingerprint(file: &str, line: usize) -> Option<String> {
         .nth(line.checked_sub(1)?)?
         .split_whitespace()
         .skip_while(|w| w.starts_with('@'));
-    let (_, kind, key) = (words.next()?, words.next()?, words.next()?);
+    let _ = words.next()?;
+    let kind = words.next()?;
+    let key = words.next()?;
     let mut keygen = std::process::Command::new("ssh-keygen")
         .args(["-l", "-f", "-"])
         .stdin(Stdio::piped())

@@ -22,8 +22,10 @@ pub async fn answer_prompt(
         })
     };
     let mut answered = false;
-    let (mut output, mut errors) = (Vec::new(), Vec::new());
-    let (mut out_byte, mut err_chunk) = ([0_u8; 1], [0_u8; 512]);
+    let mut output = Vec::new();
+    let mut errors = Vec::new();
+    let mut out_byte = [0_u8; 1];
+    let mut err_chunk = [0_u8; 512];
     let marker = format!("{nonce}\n");
     let mut has_output = true;
     loop {

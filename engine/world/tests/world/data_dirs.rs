@@ -135,7 +135,8 @@ async fn a_trial_checks_the_hash_of_a_large_snapshot_beside_the_tool() {
     let hash = Sha256::digest(&bytes);
     bytes.extend(hash);
 
-    let (wrapper, calls) = (lab.path("etcdctl"), lab.path("calls"));
+    let wrapper = lab.path("etcdctl");
+    let calls = lab.path("calls");
     let script = format!("#!/bin/sh\necho \"$*\" >>{calls}\nexec {} \"$@\"\n", tool("etcdctl"));
     std::fs::write(&wrapper, script).unwrap();
     std::fs::set_permissions(&wrapper, Permissions::from_mode(0o755)).unwrap();
@@ -218,7 +219,8 @@ async fn restores_the_log_to_its_own_directory() {
     for (name, linked) in [("etcd/wal", false), ("log/etcd", false), ("log", true)] {
         let lab = Lab::local().locked("r1").await;
         snapshot(&lab);
-        let (dir, log) = (lab.path("etcd"), lab.path(name));
+        let dir = lab.path("etcd");
+        let log = lab.path(name);
         if linked {
             std::fs::create_dir(lab.path("disk")).unwrap();
             std::os::unix::fs::symlink(lab.path("disk"), &log).unwrap();
@@ -370,7 +372,8 @@ async fn reports_versions_and_abilities_of_tools() {
 #[tokio::test]
 async fn remembers_tools_until_their_files_change() {
     let mut lab = Lab::local();
-    let (file, dir) = (lab.path("tools.json"), lab.path("bin"));
+    let file = lab.path("tools.json");
+    let dir = lab.path("bin");
     std::fs::create_dir(&dir).unwrap();
     let tool = format!("{dir}/etcd");
     let install = |version: &str| {
@@ -410,7 +413,9 @@ async fn remembers_tools_until_their_files_change() {
 #[tokio::test]
 async fn runs_a_skipped_tool_when_it_is_needed() {
     let mut lab = Lab::local();
-    let (file, dir, ran) = (lab.path("tools.json"), lab.path("bin"), lab.path("ran"));
+    let file = lab.path("tools.json");
+    let dir = lab.path("bin");
+    let ran = lab.path("ran");
     std::fs::create_dir(&dir).unwrap();
     for tool in ["etcdutl", "etcdctl"] {
         let command = format!(
@@ -475,7 +480,8 @@ async fn ignores_members_that_are_exiting() {
 #[tokio::test]
 async fn starts_and_stops_a_service_without_systemd() {
     let lab = Lab::local().locked("r1").await;
-    let (address, dir) = (etcd::unique_address(), lab.path("a dir"));
+    let address = etcd::unique_address();
+    let dir = lab.path("a dir");
     let MemberActions { write_settings, start, stop } = member(&lab, &address, &dir);
     assert_eq!(
         lab.apply(step(1, vec![write_settings, start.clone()])).await.unwrap(),

@@ -182,7 +182,8 @@ async fn replaces_a_single_member() {
         let mut cluster =
             TestCluster::start(&ClusterOptions { version: &version, ..ClusterOptions::default() });
         let new = cluster.prepare_member();
-        let (old, spec) = (cluster.specs().remove(0), cluster.members[new].spec.clone());
+        let old = cluster.specs().remove(0);
+        let spec = cluster.members[new].spec.clone();
         let mut target = ClusterUnderTest::of(&cluster);
         assert!(target.apply(&add(&spec)).await);
         cluster.start_member(new, "existing");
@@ -347,11 +348,13 @@ async fn disarms_only_nospace() {
 #[tokio::test]
 async fn disarms_the_alarm_of_another_member() {
     let cluster = TestCluster::start(&ClusterOptions { members: 3, ..ClusterOptions::default() });
-    let (first, third) = (&cluster.specs()[0], &cluster.specs()[2]);
+    let first = &cluster.specs()[0];
+    let third = &cluster.specs()[2];
     let mut client = connect(first).await;
     let mut options = etcd_client::AlarmOptions::new();
     options.with_member(status(third).await.member_id);
-    let (on, nospace) = (AlarmAction::Activate, AlarmType::Nospace);
+    let on = AlarmAction::Activate;
+    let nospace = AlarmType::Nospace;
     client.alarm(on, nospace, Some(options)).await.unwrap();
     client.put("a", "b", None).await.unwrap_err();
 
@@ -372,12 +375,14 @@ async fn clears_alarms_of_a_removed_member() {
             members: 3,
             ..ClusterOptions::default()
         });
-        let (first, third) = (&cluster.specs()[0], &cluster.specs()[2]);
+        let first = &cluster.specs()[0];
+        let third = &cluster.specs()[2];
         let mut client = connect(first).await;
         let id = status(third).await.member_id;
         let mut options = etcd_client::AlarmOptions::new();
         options.with_member(id);
-        let (on, corrupt) = (AlarmAction::Activate, AlarmType::Corrupt);
+        let on = AlarmAction::Activate;
+        let corrupt = AlarmType::Corrupt;
         client.alarm(on, corrupt, Some(options)).await.unwrap();
         client.put("a", "b", None).await.unwrap_err();
         let target = ClusterUnderTest::of(&cluster);
@@ -408,9 +413,11 @@ fn proxy(target: (String, u16), needle: Vec<u8>, fault: ProxyFault) -> u16 {
             }
             let server = TcpStream::connect((target.0.as_str(), target.1)).unwrap();
             let cut = Arc::new(AtomicBool::new(false));
-            let (mut from, mut to) = (client.try_clone().unwrap(), server.try_clone().unwrap());
-            let (needle, found_needle, cutting) =
-                (needle.clone(), found_needle.clone(), cut.clone());
+            let mut from = client.try_clone().unwrap();
+            let mut to = server.try_clone().unwrap();
+            let needle = needle.clone();
+            let found_needle = found_needle.clone();
+            let cutting = cut.clone();
             std::thread::spawn(move || {
                 let mut bytes = [0; 16_384];
                 while let Ok(n @ 1..) = from.read(&mut bytes) {
@@ -427,7 +434,8 @@ fn proxy(target: (String, u16), needle: Vec<u8>, fault: ProxyFault) -> u16 {
                 }
                 let _ = (from.shutdown(Shutdown::Both), to.shutdown(Shutdown::Both));
             });
-            let (mut from, mut to) = (server, client);
+            let mut from = server;
+            let mut to = client;
             std::thread::spawn(move || {
                 let mut bytes = [0; 16_384];
                 while let Ok(n @ 1..) = from.read(&mut bytes) {

@@ -159,7 +159,8 @@ async fn explains_stopped_members_and_lost_quorum() {
         let specs = cluster.specs();
         let routes = Routes::new(NoForward);
         let ask = |i: usize, ms| {
-            let (spec, routes) = (&specs[i], &routes);
+            let spec = &specs[i];
+            let routes = &routes;
             async move { member_probe(routes, spec, &credentials(spec), query(ms)).await }
         };
         serving(ask(1, 5000).await);
@@ -415,7 +416,8 @@ fn connections_to(spec: &MemberSpec) -> Vec<String> {
 async fn a_kept_connection_is_reused_and_hides_nothing() {
     let mut cluster =
         TestCluster::start(&ClusterOptions { members: 1, ..ClusterOptions::default() });
-    let (spec, routes) = (cluster.specs().remove(0), Routes::new(NoForward));
+    let spec = cluster.specs().remove(0);
+    let routes = Routes::new(NoForward);
     let look = async || member_probe(&routes, &spec, &credentials(&spec), query(5_000)).await;
     let first = serving(look().await);
     let kept = connections_to(&spec);

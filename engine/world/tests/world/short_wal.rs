@@ -34,7 +34,8 @@ fn fields(mut bytes: &[u8]) -> ([u64; 3], Vec<u8>) {
         let digits = bytes.split_off(..length).unwrap().iter().rev();
         digits.fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f))
     }
-    let (mut integers, mut data) = ([0; 3], Vec::new());
+    let mut integers = [0; 3];
+    let mut data = Vec::new();
     while bytes.first().is_some_and(|tag| tag >> 3 <= 3) {
         let tag = varint(&mut bytes);
         let value = varint(&mut bytes);
@@ -81,7 +82,8 @@ impl Writer {
 
 /// Names and contents. Each file has this many entries.
 fn cut(mut wal: &[u8], entries: u64) -> Vec<(String, Vec<u8>)> {
-    let (mut metadata, mut state) = (Vec::new(), Vec::new());
+    let mut metadata = Vec::new();
+    let mut state = Vec::new();
     let mut writer = Writer::default();
     writer.begin_file(0);
     loop {
@@ -195,7 +197,8 @@ fn evidence(log: &StoredLog, database: Option<&StoredDatabase>) -> String {
 async fn the_short_wal_shows_the_same_as_the_whole_one_whatever_is_corrupt() {
     for version in versions() {
         let member = Member::after_writes(&version);
-        let (mut short_reads, mut faults) = (0, 0);
+        let mut short_reads = 0;
+        let mut faults = 0;
         for seed in 0..50 {
             let mut files = cut(&member.wal, 5 + draw((seed, "entries"), 12) as u64);
             files.drain(..1 + draw((seed, "purged"), 2));
@@ -207,7 +210,8 @@ async fn the_short_wal_shows_the_same_as_the_whole_one_whatever_is_corrupt() {
             let lab = Lab::local();
             let short = member.read(&lab, DiskQuery::Whole).await;
             let whole = member.read(&lab, DiskQuery::Log).await.log.unwrap();
-            let (log, database) = (short.log.as_ref().unwrap(), short.sound_database());
+            let log = short.log.as_ref().unwrap();
+            let database = short.sound_database();
             assert_eq!(
                 evidence(log, database),
                 evidence(&whole, database),

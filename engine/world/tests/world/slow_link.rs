@@ -401,7 +401,8 @@ async fn the_copy_outlasts_a_compaction_of_its_revision_and_a_defragmentation() 
 async fn a_stream_that_has_ended_voids_the_copy() {
     let member = Member::start(&versions()[0]).await;
     let link = slow_link_to(&member).await;
-    let (own, own_link) = (member.clone(), link.clone());
+    let own = member.clone();
+    let own_link = link.clone();
     let events = async move {
         own.has_hashed().await;
         own_link.cut();

@@ -141,7 +141,8 @@ async fn retries_when_sshd_drops_connections() {
     let labs: Vec<Lab> = (0..4).map(|_| Lab::with_connection(sshd.connection(sshd.port))).collect();
     let mut set = tokio::task::JoinSet::new();
     for lab in &labs {
-        let (world, host) = (lab.world.clone(), lab.host.clone());
+        let world = lab.world.clone();
+        let host = lab.host.clone();
         set.spawn(async move { world.probe(&host, &ProbeRequest::default()).await.map(|_| ()) });
     }
     assert_eq!(set.join_all().await, [Ok(()), Ok(()), Ok(()), Ok(())]);
@@ -190,7 +191,8 @@ async fn f01_f02_f03_survives_cut_connections() {
         let mut cuts = 0;
         for part in 0..14 {
             let step = first_step + part;
-            let (count, budget) = (lab.path(&format!("count{step}")), whole * part / 13);
+            let count = lab.path(&format!("count{step}"));
+            let budget = whole * part / 13;
             prepare_shell(step).await;
             proxy.cut_after(budget, false);
             let outcomes = apply(step, &count).await;
@@ -217,7 +219,8 @@ async fn f02_finds_the_receipt_after_a_lost_connection() {
     sshd.trust_host_key("host", proxy.port);
     let mut lab = Lab::with_connection(sshd.connection(proxy.port)).locked("r1").await;
     lab.update_settings(|settings| settings.reconnect_s = 1);
-    let (count, go) = (lab.path("count"), lab.path("go"));
+    let count = lab.path("count");
+    let go = lab.path("go");
     let script = format!("echo x >>{count}; while [ ! -e {go} ]; do sleep 0.02; done");
     let slow = || {
         order(

@@ -54,13 +54,15 @@ pub fn whole_inventory(
         hosts += &own_sources(spec, &shared);
         hosts += &format!("{name} ansible_host={address}{variables}\n");
     }
-    let (group, login) = (&request.group, login(&request.connection));
+    let group = &request.group;
+    let login = login(&request.connection);
     format!("[{group}]\n{hosts}\n[{group}:vars]\n{login}{shared}")
 }
 
 /// What an existing inventory lacks to describe these members; empty if it lacks nothing.
 pub fn missing_parts(view: &View, request: &ClusterRequest) -> String {
-    let (members, group) = (adopted(view), &request.group);
+    let members = adopted(view);
+    let group = &request.group;
     let Variables { shared, mut own } = found_variables(&members);
     for (host, spec) in &members {
         if spec.found.contains(NAME) && is_plain(&spec.name) {

@@ -303,7 +303,9 @@ fn compare(existing: &str, found: &str, file: &Path) -> CommandResult {
 const REASON_LENGTH: usize = 120;
 
 fn runbook_table(started: &BTreeMap<&str, Readiness>) -> String {
-    let (mut now, mut later, mut refused) = (Vec::new(), Vec::new(), String::new());
+    let mut now = Vec::new();
+    let mut later = Vec::new();
+    let mut refused = String::new();
     let mut unplanned = Vec::new();
     let cells = |(name, start): (&&str, &Readiness)| {
         let why = match start {

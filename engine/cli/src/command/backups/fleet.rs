@@ -84,7 +84,8 @@ fn each(
 }
 
 fn summary(stored: &StoredBackups) -> ClusterRow {
-    let (listing, now) = (&stored.listing, Timestamp::now().as_second());
+    let listing = &stored.listing;
+    let now = Timestamp::now().as_second();
     let ago = |at: Option<i64>| at.map_or_else(|| "never".to_owned(), |at| age(now - at) + " ago");
     let latest = listing.backups.first().map(|backup| &backup.manifest);
     let proof = last_in_store(&stored.proven, &stored.store);

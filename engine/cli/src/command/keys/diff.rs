@@ -71,7 +71,8 @@ pub fn run(args: &DiffArgs, context: &Context) -> CommandResult {
 
 /// Returns how many keys were removed, changed and added.
 fn print_all(args: &DiffArgs, sides: [Keyspace<'_>; 2]) -> Result<[u64; 3], Failure> {
-    let (mut rows, mut counts) = (Rows::new(args.format, ""), [0; 3]);
+    let mut rows = Rows::new(args.format, "");
+    let mut counts = [0; 3];
     differences(sides, &args.keys.selection(), |found| {
         let Difference { key, before, after } = &found;
         let (index, sign, what) = match (before, after) {
@@ -84,7 +85,8 @@ fn print_all(args: &DiffArgs, sides: [Keyspace<'_>; 2]) -> Result<[u64; 3], Fail
             let version = version.as_ref().filter(|_| args.values);
             version.map(|version| args.shown.show(sides[side], key, version)).transpose()
         };
-        let (old, new) = (show(0, before)?, show(1, after)?);
+        let old = show(0, before)?;
+        let new = show(1, after)?;
         let line = || match args.values {
             true => format!("{sign} {}\n{}", name(key), changed_lines(old.as_ref(), new.as_ref())),
             false => format!("{sign} {}", name(key)),

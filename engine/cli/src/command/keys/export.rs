@@ -151,7 +151,8 @@ fn check_readable(unreadable: &[Unreadable], is_skipped: bool) -> Result<(), Fai
     if let [(key, error), ..] = unreadable
         && !is_skipped
     {
-        let (count, first) = (unreadable.len(), name(key));
+        let count = unreadable.len();
+        let first = name(key);
         return Err(Failure::input(
             escape(&format!("{count} of the objects can't be decoded, such as `{first}`: {error}")),
             format!("{}; or add --skip-unreadable to export the others", decoding_help(error)),
@@ -166,7 +167,8 @@ fn check_readable(unreadable: &[Unreadable], is_skipped: bool) -> Result<(), Fai
 /// The directory gets its name when it's complete, so `kubectl` never sees half of a namespace.
 fn write(out: &Path, export: &Export) -> io::Result<()> {
     let part = tempfile::Builder::new().suffix(".part").tempdir_in(dir_of(out))?;
-    let (root, mut directories) = (part.path().join("export"), DirBuilder::new());
+    let root = part.path().join("export");
+    let mut directories = DirBuilder::new();
     let left_out = export.left_out.iter().flat_map(|(why, names)| {
         let names = names.iter().map(|name| format!("#   {}\n", escape(name)));
         std::iter::once(format!("# Left out, because {why}:\n")).chain(names)

@@ -49,7 +49,8 @@ pub fn run(args: &GetArgs, context: &Context) -> CommandResult {
         ));
     }
     args.source.read(context, |source, keyspace| {
-        let (key, version) = (&args.key.0, find(&args.key, source, keyspace)?);
+        let key = &args.key.0;
+        let version = find(&args.key, source, keyspace)?;
         if args.format == ValueFormat::Raw {
             return print_bytes(&args.values.raw(keyspace, key, &version)?);
         }

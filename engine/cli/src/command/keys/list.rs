@@ -30,14 +30,16 @@ pub fn run(args: &ListArgs, context: &Context) -> CommandResult {
             true => "   DELETED        SIZE  KEY\n",
             false => "  REVISION        SIZE  KEY\n",
         };
-        let (mut rows, mut others) = (Rows::new(args.format, header), 0);
+        let mut rows = Rows::new(args.format, header);
+        let mut others = 0;
         for summary in keyspace.keys(&args.keys.selection()) {
             let summary = summary?;
             if summary.deleted_at.is_some() != args.deleted {
                 others += 1;
                 continue;
             }
-            let (key, put) = (&summary.key, summary.last_put);
+            let key = &summary.key;
+            let put = summary.last_put;
             let line = || {
                 let revision = summary.deleted_at.or(put.map(|put| put.mod_revision));
                 let size = put.map(|put| bytes(put.size.into())).unwrap_or_default();
@@ -50,7 +52,9 @@ pub fn run(args: &ListArgs, context: &Context) -> CommandResult {
             })?;
         }
         if rows.finish()? == 0 {
-            let (source, keys, last) = (&source.name, args.keys.describe(), keyspace.revision);
+            let source = &source.name;
+            let keys = args.keys.describe();
+            let last = keyspace.revision;
             let oldest = keyspace.history.oldest_revision();
             match (args.deleted, others) {
                 (true, _) => eprintln!("{source} shows no deleted key{keys} between the revisions {oldest} and {last}"),

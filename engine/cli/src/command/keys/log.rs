@@ -29,7 +29,9 @@ pub struct LogArgs {
 pub fn run(args: &LogArgs, context: &Context) -> CommandResult {
     args.source.read(context, |source, keyspace| {
         let mut rows = Rows::new(args.format, "  REVISION  EVENT          SIZE  KEY\n");
-        let (wanted, mut printed, mut has_longer) = (&args.key.0, Ok(()), false);
+        let wanted = &args.key.0;
+        let mut printed = Ok(());
+        let mut has_longer = false;
         keyspace.history.for_each(keyspace.revision, |event| {
             let has_prefix = event.key.starts_with(wanted);
             has_longer |= has_prefix;
@@ -38,7 +40,8 @@ pub fn run(args: &LogArgs, context: &Context) -> CommandResult {
             }
         })?;
         printed?;
-        let (oldest, last) = (keyspace.history.oldest_revision(), keyspace.revision);
+        let oldest = keyspace.history.oldest_revision();
+        let last = keyspace.revision;
         if rows.finish()? == 0 {
             let tip =
                 if has_longer { "; add --prefix for the keys that start with it" } else { "" };

@@ -120,7 +120,8 @@ struct Rows {
 
 impl Rows {
     fn new(format: Format, header: &'static str) -> Self {
-        let (count, pending) = (0, String::new());
+        let count = 0;
+        let pending = String::new();
         Self { format, header, count, pending }
     }
 

@@ -61,7 +61,8 @@ pub fn run(args: &TopArgs, context: &Context) -> CommandResult {
     args.source.read(context, |_, keyspace| {
         let selection = args.keys.selection();
         let (groups, total) = largest(keyspace, &selection, (grouping, measure), args.lines)?;
-        let (oldest, last) = (keyspace.history.oldest_revision(), keyspace.revision);
+        let oldest = keyspace.history.oldest_revision();
+        let last = keyspace.revision;
         if args.format == Format::Json {
             let json = json!({
                 "oldest_revision": oldest,
@@ -81,7 +82,8 @@ pub fn run(args: &TopArgs, context: &Context) -> CommandResult {
 }
 
 fn line(usage: &Usage, name: &str) -> String {
-    let (live, history) = (bytes(usage.live_bytes), bytes(usage.history_bytes));
+    let live = bytes(usage.live_bytes);
+    let history = bytes(usage.history_bytes);
     format!("{:>10}  {live:>10}  {history:>10}  {:>10}  {name}\n", usage.keys, usage.writes)
 }
 

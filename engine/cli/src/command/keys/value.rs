@@ -68,7 +68,8 @@ impl ValueArgs {
         key: &[u8],
         version: &KeyVersion,
     ) -> Result<Vec<u8>, Failure> {
-        let (value, decoder) = (keyspace.history.value(version)?, keyspace.decoder);
+        let value = keyspace.history.value(version)?;
+        let decoder = keyspace.decoder;
         if !self.show_secrets && decoder.is_secret(key, &value) {
             return Err(Failure::input(
                 format!("`{}` is a Secret", name(key)),

@@ -24,7 +24,8 @@ pub struct DiffArgs {
 
 /// Ignores times and run IDs.
 pub fn run(args: &DiffArgs) -> CommandResult {
-    let (first, second) = (read(&args.first)?, read(&args.second)?);
+    let first = read(&args.first)?;
+    let second = read(&args.second)?;
     let found = diff_plans(&first.saved, &second.saved)
         .map_err(|error| Failure::with_message(exit::INTERNAL, error, None))?;
     if found.is_empty() {

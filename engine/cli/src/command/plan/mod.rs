@@ -130,7 +130,8 @@ pub fn run(args: &PlanArgs, context: &Context) -> CommandResult {
 
 /// Prints the plan, and saves it if asked to.
 fn plan(args: &PlanArgs, runbook: &RunbookArgs, context: &Context) -> CommandResult {
-    let (detail, runbook) = (runbook.detail(), &runbook.request());
+    let detail = runbook.detail();
+    let runbook = &runbook.request();
     plan_file::refuse_plan(&runbook.runbook)?;
     args.fleet.is_used_with(&args.waves.given())?;
     if args.yes {

@@ -124,7 +124,8 @@ fn add(args: &ScheduleArgs, time: &str, manager: &Manager, context: &Context) ->
     if let super::Command::Exec(exec) = &parsed {
         command.extend(spread::option(exec, time, context)?);
     }
-    let (program, dir) = (std::env::current_exe()?, std::env::current_dir()?);
+    let program = std::env::current_exe()?;
+    let dir = std::env::current_dir()?;
     // Without them, the command could work on another cluster, or log in differently.
     let names = std::iter::once("RUNBOOK_INVENTORY").chain(AnsibleConfig::public_variables());
     let variables: Vec<_> =
@@ -275,7 +276,8 @@ fn check_name(name: &str) -> Result<(), Failure> {
 
 fn remove(name: &str, manager: &Manager) -> CommandResult {
     check_name(name)?;
-    let (timer, service) = (manager.timer(name), manager.service(name));
+    let timer = manager.timer(name);
+    let service = manager.service(name);
     if !unit_files::is_own(&timer) {
         return Err(Failure::input(
             format!("there is no schedule `{name}`"),

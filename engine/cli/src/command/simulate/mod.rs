@@ -178,7 +178,8 @@ fn stand_ins(simulator: &Simulator<'_>, snapshots: &[String], plan: &Plan) -> Ve
 
     let mut notes = Vec::new();
     for parameter in &plan.parameters {
-        let (name, path) = (&parameter.name, parameter.value.as_str());
+        let name = &parameter.name;
+        let path = parameter.value.as_str();
         if path.starts_with(SIMULATED_DIR) {
             notes.push(match simulated.remove(path) {
                 Some(what) => format!("`{name}` isn't set: using {what}"),

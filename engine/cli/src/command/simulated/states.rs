@@ -219,7 +219,8 @@ fn candidates(simulator: &Simulator<'_>, healthy: &State) -> Vec<State> {
 
 /// The hosts that a parameter, a target or a group singles out, then all others, then the last host.
 fn possible_newcomers(simulator: &Simulator<'_>) -> Vec<Vec<HostName>> {
-    let (hosts, inventory) = (simulator.hosts(), &simulator.inputs.inventory);
+    let hosts = simulator.hosts();
+    let inventory = &simulator.inputs.inventory;
     let groups = inventory.groups().filter_map(|name| inventory.hosts_of(name));
     let named: Vec<Vec<HostName>> = simulator.named_hosts().into_iter().chain(groups).collect();
     let part = |set: &[HostName], is_inside: bool| -> Vec<HostName> {
@@ -284,7 +285,8 @@ impl State {
 
     /// What `--given` says about hosts replaces what was assumed about them.
     fn with_given(mut self, simulator: &Simulator<'_>) -> Self {
-        let (given, hosts) = (&simulator.inputs.given, simulator.hosts());
+        let given = &simulator.inputs.given;
+        let hosts = simulator.hosts();
         let members = given.members.min(hosts.len().saturating_sub(given.fresh));
         if members < hosts.len() || given.has_given_size {
             self.blank = hosts[members..].to_vec();

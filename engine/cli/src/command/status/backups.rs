@@ -131,7 +131,8 @@ mod tests {
         for (schedule, age_h, limit_h) in [("@hourly", 3, 2), ("@weekly", 100, 170)] {
             for is_in_store in [true, false] {
                 let ago = age_h * 3600;
-                let (mut store, mut jobs) = (BackupStatus::default(), BackupJobs::default());
+                let mut store = BackupStatus::default();
+                let mut jobs = BackupJobs::default();
                 if is_in_store {
                     store.newest_at = Some(NOW - ago);
                     jobs.in_store.push(cron_job(schedule, Some(ago)));

@@ -96,7 +96,8 @@ fn show(
         StatusFormat::Table => {
             let worst = all.first().filter(|(_, s)| s.row.concern != Concern::Fine);
             let hint = worst.map(|(cluster, _)| {
-                let (flags, name) = (cluster.request.flags(context), &cluster.name);
+                let flags = cluster.request.flags(context);
+                let name = &cluster.name;
                 escape(&format!("  `{status}` says more about {name}", status = STATUS.on(&flags)))
                     + "\n"
             });

@@ -123,7 +123,8 @@ fn list_tests(files: &[TestFile]) -> String {
 
 /// Reads and checks all files, and reports the errors of all of them.
 fn read(args: &TestArgs, context: &Context) -> Result<Vec<TestFile>, Failure> {
-    let (mut files, mut errors) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut errors = Vec::new();
     for file in &args.files {
         let found = find(file, &context.environment.runbook_path)?;
         match check_source(&found, &context.environment.runbook_path) {

@@ -62,7 +62,8 @@ impl TestReport {
     }
 
     pub(super) fn summary(&self, style: Style) -> String {
-        let (all, failed) = (self.all().count(), self.failed());
+        let all = self.all().count();
+        let failed = self.failed();
         match (all, failed) {
             (0, _) => "No tests were run.\n".to_owned(),
             (1, 0) => format!("{}\n", style.good("1 test passed.")),

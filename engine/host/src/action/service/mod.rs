@@ -47,8 +47,9 @@ pub(super) fn compile(
                 return Err(BadValue::NoProcess(unit.to_owned()));
             };
             let wait = wait_s.max(1).to_string();
-            let (binary, config, run_dir) =
-                (normalize_path(binary)?, normalize_path(config)?, normalize_path(run_dir)?);
+            let binary = normalize_path(binary)?;
+            let config = normalize_path(config)?;
+            let run_dir = normalize_path(run_dir)?;
             Ok(format!(
                 "service_process {}",
                 words([unit, state, &wait, &binary, &config, &run_dir])?

@@ -31,7 +31,8 @@ pub(super) fn compile(
     }
     let creates = creates.map(normalize_path).transpose()?.unwrap_or_default();
     let read_only = if read_only { "yes" } else { "" };
-    let (mut exports, mut secrets) = (String::new(), String::new());
+    let mut exports = String::new();
+    let mut secrets = String::new();
     for secret in &late.secrets {
         let carrier = secret_carrier(secret);
         exports += &format!("export {}=\"${{{carrier}?}}\"; ", secret.variable);

@@ -233,7 +233,8 @@ impl Candidate {
         is_held: bool,
         other_unit: Option<&String>,
     ) -> Option<ContainerObstacle> {
-        let (name, engine) = (self.name(), &self.definition.engine);
+        let name = self.name();
+        let engine = &self.definition.engine;
         if self.status() == "paused" {
             return Some(unknown(
                 format!("the container {name} is paused"),

@@ -29,7 +29,8 @@ fn lists(own: &Candidate, other: &Candidate) -> bool {
     let (Ok(settings), Ok(others)) = (&own.settings, &other.settings) else {
         return false;
     };
-    let (network, other_network) = (&own.definition.network, &other.definition.network);
+    let network = &own.definition.network;
+    let other_network = &other.definition.network;
     let entries = settings.list("initial-cluster");
     let mut entries = entries.filter_map(|entry| entry.split_once('='));
     settings.value("name") != others.value("name")

@@ -82,7 +82,8 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
 
 impl ProbeAnswers<'_> {
     fn read_container_frame(&mut self, frame: &Frame) {
-        let (frames, text) = (&mut self.containers, frame.text());
+        let frames = &mut self.containers;
+        let text = frame.text();
         let [engine] = frame.arguments();
         let engine = engine.word().unwrap_or_default().to_owned();
         match frame.tag() {

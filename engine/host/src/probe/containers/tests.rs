@@ -48,7 +48,8 @@ impl Host {
             origins: Origins::new(places),
             ..MemberSpec::default()
         };
-        let (request, mut query) = (ProbeRequest::default(), ContainerQuery::default());
+        let request = ProbeRequest::default();
+        let mut query = ContainerQuery::default();
         loop {
             let member = ProbedMember { spec: &spec, is_alone: true, containers: Some(&query) };
             let mut answers = ProbeAnswers::new(&request, Some(member));

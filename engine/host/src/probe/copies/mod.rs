@@ -97,7 +97,8 @@ struct Part<'a> {
 impl<'a> Part<'a> {
     fn parse(text: &'a str) -> Option<Self> {
         let mut words = text.splitn(4, ' ');
-        let (size, modified_s) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+        let size = words.next()?.parse().ok()?;
+        let modified_s = words.next()?.parse().ok()?;
         let mode = u32::from_str_radix(words.next()?, 8).ok()?;
         let (user, group) = words.next()?.split_once(':')?;
         let mut writers = vec![user];

@@ -71,7 +71,8 @@ impl ProbeAnswers<'_> {
     /// The host sends everything in the settings that looks like a path, which may be part of a secret.
     /// So only the paths that were asked for, and those of files and directories, are kept.
     fn read_real_paths(&mut self, frame: &Frame) {
-        let (request, processes) = (self.request, &self.facts.etcd_processes);
+        let request = self.request;
+        let processes = &self.facts.etcd_processes;
         let is_wanted = |path: &String| {
             let mut settings = processes.iter().flat_map(|process| process.settings.iter());
             request.dirs.contains(path)

@@ -60,7 +60,8 @@ impl ProbeAnswers<'_> {
         {
             let mut words = line.split_whitespace();
             let mut number = || words.next().and_then(|w| w.parse().ok()).unwrap_or(0);
-            let (available, total) = (number(), number());
+            let available = number();
+            let total = number();
             let mount = words.collect::<Vec<_>>().join(" ");
             for key in
                 self.request.disks.iter().filter(|d| normalize_path(d).as_ref() == Ok(&requested))

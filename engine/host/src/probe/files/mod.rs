@@ -124,8 +124,8 @@ impl ProbeAnswers<'_> {
     fn read_stats(&mut self, payload: &[u8]) {
         let fields: Vec<&[u8]> = payload.split(|b| *b == 0).collect();
         for pair in fields.as_chunks::<2>().0 {
-            let (facts, name) =
-                (String::from_utf8_lossy(pair[0]), String::from_utf8_lossy(pair[1]));
+            let facts = String::from_utf8_lossy(pair[0]);
+            let name = String::from_utf8_lossy(pair[1]);
             if let Some(stat) = parse_stat(&facts) {
                 self.stats.insert(name.into_owned(), stat);
             }

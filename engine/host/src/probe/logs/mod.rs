@@ -220,7 +220,9 @@ fn local_time_ms(line: &str, offset: &str) -> Option<i64> {
 fn console_as_json(text: &str) -> Option<String> {
     let mut parts = text.splitn(5, '\t');
     let time = parts.next().filter(|time| time.parse::<Timestamp>().is_ok())?;
-    let (level, _caller, message) = (parts.next()?, parts.next()?, parts.next()?);
+    let level = parts.next()?;
+    let _caller = parts.next()?;
+    let message = parts.next()?;
     let mut entry: Map<_, _> =
         serde_json::from_str(parts.next().unwrap_or("{}")).unwrap_or_default();
     for (key, value) in [("ts", time), ("level", level), ("msg", message)] {

@@ -11,7 +11,9 @@ struct Mount<'a> {
 fn mounts(text: &str) -> impl DoubleEndedIterator<Item = Mount<'_>> {
     text.lines().filter_map(|line| {
         let mut fields = line.split(' ').skip(2);
-        let (device, root, point) = (fields.next()?, fields.next()?, fields.next()?);
+        let device = fields.next()?;
+        let root = fields.next()?;
+        let point = fields.next()?;
         Some(Mount { device, root, point })
     })
 }

@@ -38,7 +38,10 @@ impl FoundManifest {
     fn parse(name: &str, text: &str, modified_s: Option<i64>) -> Option<Self> {
         let mut parts = text.splitn(4, '\n');
         let mut line = || parts.next().unwrap_or_default();
-        let (manifests, path, access, content) = (line(), line(), line(), line());
+        let manifests = line();
+        let path = line();
+        let access = line();
+        let content = line();
         let (dir, file_name) = path.rsplit_once('/')?;
         // People rename a manifest when they move it, and runs don't.
         let own_path = match modified_s {
@@ -169,7 +172,8 @@ impl ProbeAnswers<'_> {
     }
 
     fn add_pod(&mut self, found: &FoundManifest) {
-        let (content, is_active) = (&found.file.text, found.pod.moved_to.is_none());
+        let content = &found.file.text;
+        let is_active = found.pod.moved_to.is_none();
         let next_start = next_start(&found.file);
         let mut access = found.access.split(' ');
         let mut word = || access.next().unwrap_or_default();

@@ -63,8 +63,9 @@ fn compile_tools(
         let known = known.filter(|(_, tool)| !named.wrappers.contains_key(&tool.path));
         word(known.map_or("", |(fingerprint, _)| fingerprint))
     };
-    let (etcd, etcdutl, etcdctl) =
-        (fingerprint("etcd")?, fingerprint("etcdutl")?, fingerprint("etcdctl")?);
+    let etcd = fingerprint("etcd")?;
+    let etcdutl = fingerprint("etcdutl")?;
+    let etcdctl = fingerprint("etcdctl")?;
     let can_restore = known_tools.get("etcdutl").is_some_and(|(_, t)| t.can_restore);
     let can_restore = if can_restore { "yes" } else { "''" };
     let helpers = words(HELPERS)?;
@@ -98,7 +99,11 @@ impl ProbeAnswers<'_> {
     fn read_tool(&mut self, text: &str, known_tools: &KnownTools) {
         let mut lines = text.splitn(5, '\n');
         let mut next = || lines.next().unwrap_or_default();
-        let (name, file, path, abilities, output) = (next(), next(), next(), next(), next());
+        let name = next();
+        let file = next();
+        let path = next();
+        let abilities = next();
+        let output = next();
         let fingerprint = format!("{file} {path}");
         // Without `f`, the tool wasn't run because its file hasn't changed.
         if !abilities.starts_with('f') {
@@ -135,7 +140,8 @@ impl ProbeAnswers<'_> {
     }
 
     fn read_binaries(&mut self, frame: &Frame) {
-        let (binaries, text) = (&mut self.facts.binaries, frame.text());
+        let binaries = &mut self.facts.binaries;
+        let text = frame.text();
         let mut lines = text.lines().map(str::to_owned);
         match frame.tag() {
             "missing-programs" => binaries.missing.extend(lines),

@@ -78,8 +78,8 @@ pub fn sort_key(value: Value, is_case_sensitive: bool) -> Value {
 
 /// Each item after its key, by the arguments `case_sensitive` and `attribute`.
 fn keyed(value: &Value, call: &mut Call<'_>) -> Outcome<Vec<(Value, Value)>> {
-    let (is_exact, path) =
-        (call.arguments.flag("case_sensitive")?, call.arguments.optional("attribute"));
+    let is_exact = call.arguments.flag("case_sensitive")?;
+    let path = call.arguments.optional("attribute");
     call.budget.spend(value.length()?)?;
     let with_key = |item| {
         Ok((
@@ -94,7 +94,8 @@ fn keyed(value: &Value, call: &mut Call<'_>) -> Outcome<Vec<(Value, Value)>> {
 }
 
 fn join(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (separator, path) = (call.arguments.or("d", ""), call.arguments.optional("attribute"));
+    let separator = call.arguments.or("d", "");
+    let path = call.arguments.optional("attribute");
     let texts = items(value, call)?
         .into_iter()
         .map(|item| part(&item.forced()?, path.as_ref(), None)?.printed());
@@ -102,7 +103,8 @@ fn join(value: &Value, call: &mut Call<'_>) -> Outcome {
 }
 
 fn sum(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (path, start) = (call.arguments.optional("attribute"), call.arguments.or("start", 0_usize));
+    let path = call.arguments.optional("attribute");
+    let start = call.arguments.or("start", 0_usize);
     if start.text().is_ok() {
         return invalid("`sum` can't add texts: use `join`");
     }
@@ -118,8 +120,8 @@ fn sum(value: &Value, call: &mut Call<'_>) -> Outcome {
 }
 
 fn sort(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (is_reversed, is_exact) =
-        (call.arguments.or("reverse", false).int()? != 0, call.arguments.flag("case_sensitive")?);
+    let is_reversed = call.arguments.or("reverse", false).int()? != 0;
+    let is_exact = call.arguments.flag("case_sensitive")?;
     let paths = match call.arguments.or("attribute", Value::None) {
         Value::Text(paths) => paths.split(',').map(Value::from).collect(),
         path => vec![path],
@@ -141,8 +143,8 @@ fn sort(value: &Value, call: &mut Call<'_>) -> Outcome {
 }
 
 fn group_by(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (path, default) =
-        (call.arguments.required("attribute")?, call.arguments.unless_none("default"));
+    let path = call.arguments.required("attribute")?;
+    let default = call.arguments.unless_none("default");
     let is_exact = call.arguments.flag("case_sensitive")?;
     let name = |item: &Value| part(item, Some(&path), default.as_ref());
     call.budget.spend(value.length()?.saturating_mul(8))?;
@@ -177,7 +179,8 @@ fn map(value: &Value, call: &mut Call<'_>) -> Outcome {
     let items = if value.is_true()? { items(value, call)? } else { Vec::new() };
     let items = items.into_iter().map(Value::forced);
     if arguments.positional.is_empty() {
-        let (path, default) = (arguments.required("attribute")?, arguments.unless_none("default"));
+        let path = arguments.required("attribute")?;
+        let default = arguments.unless_none("default");
         arguments.finish("map")?;
         return items
             .map(|item| match &default {
@@ -194,7 +197,8 @@ fn map(value: &Value, call: &mut Call<'_>) -> Outcome {
 
 fn select(value: &Value, path: Option<Value>, wanted: bool, call: &mut Call<'_>) -> Outcome {
     let mut arguments = std::mem::take(&mut call.arguments);
-    let (test, mut kept) = (arguments.or("", "truthy"), Vec::new());
+    let test = arguments.or("", "truthy");
+    let mut kept = Vec::new();
     for item in if value.is_true()? { items(value, call)? } else { Vec::new() } {
         let item = item.forced()?;
         let tested = part(&item, path.as_ref(), None)?;
@@ -244,7 +248,8 @@ fn unique(value: &Value, call: &mut Call<'_>) -> Outcome {
     if let Some(fault) = unhashed.clone().filter(|_| has_options) {
         return Err(fault);
     }
-    let (mut seen, mut kept) = (Seen::default(), Vec::new());
+    let mut seen = Seen::default();
+    let mut kept = Vec::new();
     for (key, item) in keyed {
         if seen.add(if unhashed.is_some() { &item } else { &key }, call.budget)? {
             kept.push(item);
@@ -256,8 +261,11 @@ fn unique(value: &Value, call: &mut Call<'_>) -> Outcome {
 /// The items that are, or aren't, in the other list; without `in_other`, the items of both. Ansible
 /// promises no order, so this keeps the order of the input.
 fn set_operation(value: &Value, call: &mut Call<'_>, in_other: Option<bool>) -> Outcome {
-    let (other, mut all) = (call.arguments.required("b")?, value.items()?);
-    let (mut others, mut seen, mut kept) = (Seen::default(), Seen::default(), Vec::new());
+    let other = call.arguments.required("b")?;
+    let mut all = value.items()?;
+    let mut others = Seen::default();
+    let mut seen = Seen::default();
+    let mut kept = Vec::new();
     for item in other.items()? {
         others.add(&item, call.budget)?;
         all.extend(in_other.is_none().then_some(item));
@@ -326,7 +334,8 @@ fn product(value: &Value, call: &mut Call<'_>) -> Outcome {
 }
 
 fn batch(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (mut items, size) = (value.items()?, positive(&call.arguments.required("linecount")?)?);
+    let mut items = value.items()?;
+    let size = positive(&call.arguments.required("linecount")?)?;
     if let Some(fill) = call.arguments.unless_none("fill_with") {
         call.budget.spend(size)?;
         items.resize(items.len().next_multiple_of(size), fill);
@@ -335,10 +344,13 @@ fn batch(value: &Value, call: &mut Call<'_>) -> Outcome {
 }
 
 fn slice(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (items, count) = (value.items()?, positive(&call.arguments.required("slices")?)?);
+    let items = value.items()?;
+    let count = positive(&call.arguments.required("slices")?)?;
     call.budget.spend(count)?;
     let fill = call.arguments.unless_none("fill_with");
-    let (size, longer, mut items) = (items.len() / count, items.len() % count, items.into_iter());
+    let size = items.len() / count;
+    let longer = items.len() % count;
+    let mut items = items.into_iter();
     let column = |index| match index < longer {
         true => Value::from_iter(items.by_ref().take(size + 1)),
         false => items.by_ref().take(size).chain(fill.clone()).collect(),

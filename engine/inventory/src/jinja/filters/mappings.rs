@@ -49,7 +49,8 @@ fn field_names(call: &mut Call<'_>) -> [Value; 2] {
 }
 
 fn dict2items(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let (names, entries) = (field_names(call), value.entries()?.into_iter());
+    let names = field_names(call);
+    let entries = value.entries()?.into_iter();
     let items = entries.map(|(key, value)| {
         let item = Value::map(names.clone().into_iter().zip([key, value]))?;
         call.budget.measure(&item).map(|()| item)
@@ -85,8 +86,8 @@ fn extract(key: &Value, call: &mut Call<'_>) -> Outcome {
 
 fn combine(value: &Value, call: &mut Call<'_>) -> Outcome {
     let given = Value::from_iter([value.clone()].into_iter().chain(call.arguments.rest()));
-    let (is_recursive, lists) =
-        (call.arguments.flag("recursive")?, call.arguments.or("list_merge", "replace"));
+    let is_recursive = call.arguments.flag("recursive")?;
+    let lists = call.arguments.or("list_merge", "replace");
     if !matches!(lists.text()?, "replace" | "keep" | "append" | "prepend") {
         return unsupported("this `list_merge`");
     }

@@ -30,7 +30,8 @@ pub fn apply(
     arguments: Arguments,
     outside: &dyn Surroundings,
 ) -> Outcome {
-    let (name, budget) = (short_name(name), outside.budget());
+    let name = short_name(name);
+    let budget = outside.budget();
     let mut call = Call { arguments, budget, outside };
     if matches!(value, Value::Blank) && !TAKE_BLANK.split(' ').any(|known| known == name) {
         return value.mismatch("a value");
@@ -68,8 +69,8 @@ fn apply_to_defined(name: &str, value: &Value, call: &mut Call<'_>) -> Outcome {
 }
 
 fn default(value: &Value, arguments: &mut Arguments) -> Outcome {
-    let (fallback, also_if_false) =
-        (arguments.or("default_value", ""), arguments.or("boolean", false));
+    let fallback = arguments.or("default_value", "");
+    let also_if_false = arguments.or("boolean", false);
     match value.defined().is_err() || also_if_false.is_true()? && !value.is_true()? {
         true => Ok(fallback),
         false => Ok(value.clone()),
@@ -77,7 +78,8 @@ fn default(value: &Value, arguments: &mut Arguments) -> Outcome {
 }
 
 fn ternary(value: &Value, arguments: &mut Arguments) -> Outcome {
-    let (yes, no) = (arguments.required("true_val")?, arguments.required("false_val")?);
+    let yes = arguments.required("true_val")?;
+    let no = arguments.required("false_val")?;
     match (value, arguments.unless_none("none_val")) {
         (Value::None, Some(neither)) => Ok(neither),
         _ => Ok(if value.is_true()? { yes } else { no }),

@@ -81,7 +81,8 @@ fn round(value: &Value, call: &mut Call<'_>) -> Outcome {
     let Ok(places @ -15..=22) = i8::try_from(call.arguments.or("precision", 0_usize).int()?) else {
         return unsupported("rounding to fewer than -15 or more than 22 places");
     };
-    let (number, scale) = (value.float()?, 10_f64.powf(places.into()));
+    let number = value.float()?;
+    let scale = 10_f64.powf(places.into());
     match (call.arguments.or("method", "common").text()?, value) {
         ("common", _) if places < 0 => {
             if number.abs() >= 1e15 {

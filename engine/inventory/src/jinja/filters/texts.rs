@@ -146,7 +146,8 @@ fn indent(value: &Value, call: &mut Call<'_>) -> Outcome {
             " ".repeat(width.count()?)
         }
     };
-    let (first, blank) = (call.arguments.flag("first")?, call.arguments.flag("blank")?);
+    let first = call.arguments.flag("first")?;
+    let blank = call.arguments.flag("blank")?;
     let text = format!("{}\n", value.text()?);
     let lines = text_methods::lines(&text, false)?;
     call.budget.spend_on_text(lines.len().saturating_mul(margin.len()))?;

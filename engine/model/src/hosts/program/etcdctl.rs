@@ -101,7 +101,8 @@ fn url_on_own_host(spec: &MemberSpec) -> String {
 fn certificates(spec: &MemberSpec) -> Vec<CertificateFiles> {
     let is_declared = spec.is_declared("etcd_client_cert");
     if let (true, Some(cert), Some(key)) = (is_declared, &spec.client_cert, &spec.client_key) {
-        let (cert, key) = (cert.clone(), key.clone());
+        let cert = cert.clone();
+        let key = key.clone();
         return vec![CertificateFiles { cert, key }];
     }
     let flags = [
@@ -182,7 +183,8 @@ mod tests {
     #[test]
     fn advises_only_what_is_missing() {
         let own = variables(&member());
-        let (denied, late) = ("Error: etcdserver: permission denied", "context deadline exceeded");
+        let denied = "Error: etcdserver: permission denied";
+        let late = "context deadline exceeded";
         let says = |script, env, messages, has_login, word| {
             advice(script, env, messages, has_login).is_some_and(|text| text.contains(word))
         };

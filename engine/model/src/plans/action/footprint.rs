@@ -54,7 +54,8 @@ impl Action {
                 (Host, true, file(path, state))
             }
             Action::Line { path, line, pattern, .. } => {
-                let (line, pattern) = (line.as_deref(), pattern.as_deref());
+                let line = line.as_deref();
+                let pattern = pattern.as_deref();
                 (Host, true, file(path, FileState::Line { line, pattern }))
             }
             Action::RemoveFile { path, .. } => (Host, true, file(path, FileState::Absent)),

@@ -27,7 +27,8 @@ impl Answers {
 }
 
 fn formatted(value: &Value, indent: &str) -> String {
-    let (line, deeper) = (value.to_string(), format!("{indent} "));
+    let line = value.to_string();
+    let deeper = format!("{indent} ");
     let block = |open, items: Vec<String>, close| {
         let items = items.join(&format!(",\n{deeper}"));
         format!("{open}\n{deeper}{items}\n{indent}{close}")

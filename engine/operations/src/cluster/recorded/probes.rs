@@ -74,7 +74,8 @@ impl Probes {
         if let Some(error) = &self.error {
             return Err(error.clone());
         }
-        let (asked, mut json) = (questions(request), self.facts.clone());
+        let asked = questions(request);
+        let mut json = self.facts.clone();
         for field in NAMED_FACTS {
             json[field].as_object_mut().unwrap().retain(|key, _| {
                 is_named(key, &asked) || self.unasked.contains(&format!("{field} {key}"))

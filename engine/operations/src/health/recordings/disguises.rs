@@ -30,10 +30,11 @@ fn change_no_plan_of_any_cluster() {
 
 fn differences(operator: &Operator) -> String {
     let view = examine(&operator.cluster(), Depth::Quick, &operator.context()).unwrap().view;
-    let (file, mut found) = (operator.dir.join("own.etcdrb"), String::new());
+    let file = operator.dir.join("own.etcdrb");
+    let mut found = String::new();
     for runbook in RUNBOOKS {
-        let (name, shipped) =
-            (runbook.name.trim_end_matches(".etcdrb"), format!("{EMBEDDED}{}", runbook.name));
+        let name = runbook.name.trim_end_matches(".etcdrb");
+        let shipped = format!("{EMBEDDED}{}", runbook.name);
         let argument = argument_for(name, &view);
         let expected = outcome(operator.plan(shipped.clone(), argument.as_deref()));
         let around = |more| {

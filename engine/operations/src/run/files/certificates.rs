@@ -32,7 +32,8 @@ impl RunFiles<'_> {
         }) else {
             return Ok(None);
         };
-        let (found, layout) = (PathBuf::from(format!("{dir}{rest}")), Layout::new(dir));
+        let found = PathBuf::from(format!("{dir}{rest}"));
+        let layout = Layout::new(dir);
         let stays_here = [layout.ca().key, layout.next_key(), layout.client().key];
         let leaves_dir = Path::new(rest).components().any(|c| c == Component::ParentDir);
         if self.is_adopted && (leaves_dir || usage.is_uploaded && stays_here.contains(&found)) {

@@ -60,7 +60,8 @@ impl RunFiles<'_> {
             plan.sources.iter().try_for_each(|s| self.check_source(s, plan))?;
         }
         let uses = self.uses(plan);
-        let (mut moves, mut fetched) = (BTreeMap::new(), FetchedFiles::default());
+        let mut moves = BTreeMap::new();
+        let mut fetched = FetchedFiles::default();
         for path in local_paths(plan) {
             let usage = uses.get(&path).cloned().unwrap_or_default();
             let found = match self.certificate_path(&path, &usage, plan)? {

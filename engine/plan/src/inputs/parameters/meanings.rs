@@ -36,7 +36,8 @@ pub(crate) fn refusal(
         });
     let first = first.filter(|_| is_set(parameter))?;
     let describe = |parameter: &Parameter| {
-        let (ty, doc) = (&parameter.ty, &parameter.doc);
+        let ty = &parameter.ty;
+        let doc = &parameter.doc;
         let place = request.checked.line_of(parameter.name.span);
         let doc = if doc.is_empty() { String::new() } else { format!(", \"{doc}\"") };
         format!("a {ty} at {place}{doc}")

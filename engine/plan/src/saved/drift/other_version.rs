@@ -141,7 +141,8 @@ fn changes(plan: &Plan) -> BTreeMap<DriftLocation, Resources> {
     };
     let on_failure = prefixed("on failure", &plan.on_failure);
     add(DriftLocation::Plan, "as a whole".to_owned(), on_failure);
-    let (mut number, mut irreversible) = (1, 0);
+    let mut number = 1;
+    let mut irreversible = 0;
     let failure_steps = plan.failure_steps.iter().cloned();
     let failure_steps: Vec<_> = failure_steps.map(|s| PlanItem::Step(s.into())).collect();
     for item in plan.items.iter().chain(&failure_steps) {

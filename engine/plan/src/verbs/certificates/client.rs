@@ -200,7 +200,8 @@ impl Clients<'_> {
         files: &CertificateFiles,
         subject: &str,
     ) -> PlanResult<Work> {
-        let (call, signed) = (&self.context.call, layout.host_client(name));
+        let call = &self.context.call;
+        let signed = layout.host_client(name);
         let request = CertificateRequest {
             name: name.to_owned(),
             client_names: Some(Default::default()),

@@ -53,7 +53,8 @@ pub(super) fn check_others_trust_ca(
 /// Members wouldn't accept certificates of a second CA, and this machine would no longer accept
 /// theirs. No one can use an expired CA any more.
 pub(super) fn check_no_ca_in_use(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
-    let (view, now) = (context.observed, context.call.run.now);
+    let view = context.observed;
+    let now = context.call.run.now;
     let trusts_one = |member: &&MemberSpec| {
         let is_member = view.cluster.status(&member.host).is_some()
             || view.data_dir(&member.host).is_some_and(|dir| dir.has_member);
@@ -105,7 +106,8 @@ pub(super) fn new_ca_note(context: &VerbContext<'_>, spec: &MemberSpec) -> Optio
 pub(crate) fn other_ca_warning(view: &View, afterwards: &View) -> Option<String> {
     let found = view.snapshots.values().next()?;
     let cas = &found.source.as_ref()?.cas;
-    let (old, spec) = (cas.first()?, view.specs.values().next()?);
+    let old = cas.first()?;
+    let spec = view.specs.values().next()?;
     let layout = Layout::new(&spec.control_pki_dir);
     if afterwards.created_files.contains(&layout.ca().cert.display().to_string()) {
         return None;

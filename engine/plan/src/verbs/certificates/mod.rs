@@ -273,8 +273,8 @@ impl Issuance<'_> {
 
     /// After `restore-secrets`. Which of the backup's certificates still fit shows only then.
     fn after_restored_secrets(self, context: &VerbContext<'_>) -> PlanResult<ActionDraft> {
-        let (all, layout) =
-            (self.read(context, runbook_pki::certificate_ids)?, Layout::new(self.dir));
+        let all = self.read(context, runbook_pki::certificate_ids)?;
+        let layout = Layout::new(self.dir);
         let exists = |path: &Path| context.call.run.files.exists(&path.display().to_string());
         let is_there = |path: &Path| exists(path) || is_created(context, path);
         let mut paths = all.iter().map(|id| id.pair(&layout).cert);
@@ -296,7 +296,8 @@ impl Issuance<'_> {
         issued: &[CertificateId],
         undone: &[CertificateId],
     ) -> ActionDraft {
-        let (dir, run) = (self.dir, &context.call.run);
+        let dir = self.dir;
+        let run = &context.call.run;
         let files = |ids: &[CertificateId]| -> Vec<PathBuf> {
             let pairs = ids.iter().map(|id| id.pair(&Layout::new(dir)));
             pairs.flat_map(|pair| [pair.key, pair.cert]).collect()
@@ -342,7 +343,8 @@ pub(super) fn reinstate(context: &VerbContext<'_>, dir: &str, files: &[PathBuf])
 /// The files that a member needs, without their digests. The CA file is first.
 fn certificate_files(spec: &MemberSpec, uses: CertificateUses, owner: &str) -> Vec<PlannedUpload> {
     let layout = Layout::new(&spec.control_pki_dir);
-    let (server, peer) = (layout.server(&spec.name), layout.peer(&spec.name));
+    let server = layout.server(&spec.name);
+    let peer = layout.peer(&spec.name);
     let file = |source: PathBuf, name: &str| {
         let secret = name.ends_with(".key");
         PlannedUpload {

@@ -42,8 +42,10 @@ pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 }
 
 pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
-    let (call, dir) = (&context.call, pki_dir(context)?);
-    let (layout, user) = (Layout::new(&dir), call.required_text("name")?);
+    let call = &context.call;
+    let dir = pki_dir(context)?;
+    let layout = Layout::new(&dir);
+    let user = call.required_text("name")?;
     let name = format!("{user}@{}", call.host).replace('/', "_");
     let stored = layout.host_client(&name);
     let days = Lifetime::of(context)?.days;
@@ -68,7 +70,8 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let sources: [(PathBuf, bool); 3] =
         [(layout.ca().cert, false), (stored.key.clone(), is_new), (stored.cert, is_new)];
     for ((path, is_new), dest) in sources.into_iter().zip(destinations(call)?) {
-        let (source, secret) = (path.display().to_string(), path == stored.key);
+        let source = path.display().to_string();
+        let secret = path == stored.key;
         let file = PlannedUpload {
             digest: call
                 .run
@@ -93,7 +96,8 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
 
 /// The cluster's `pki_dir`, if it can issue certificates. The runbook doesn't have to name members.
 fn pki_dir(context: &VerbContext<'_>) -> PlanResult<String> {
-    let (run, scope) = (&context.call.run, &context.scope);
+    let run = &context.call.run;
+    let scope = &context.scope;
     let of_inventory = || {
         scope.inventory.members_of(scope.member_group, scope.connection).ok()?.into_iter().next()
     };

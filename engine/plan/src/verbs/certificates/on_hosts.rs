@@ -117,7 +117,8 @@ fn missing_ca_help(context: &VerbContext<'_>, spec: &MemberSpec) -> String {
     let view = context.observed;
     let tool = view.installation_on_host(&spec.host).and_then(|found| found.tool());
     let on_host = context.call.run.members.iter().find_map(|member| {
-        let (host, key) = (&member.host, possible_ca_key(member)?);
+        let host = &member.host;
+        let key = possible_ca_key(member)?;
         let ca = member.pki_file("ca.crt");
         let names = match ca.ends_with("/ca.crt") || ca.ends_with("/ca.pem") {
             true => "",

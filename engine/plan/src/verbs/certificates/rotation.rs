@@ -46,7 +46,8 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
 
     let dir = &spec.control_pki_dir;
     let layout = Layout::new(dir);
-    let (mut notes, mut installed) = (Vec::new(), None);
+    let mut notes = Vec::new();
+    let mut installed = None;
     if to == Rotation::Add {
         notes = check_rotation(context, spec)?;
         installed = ca_to_import(context, spec);
@@ -228,7 +229,8 @@ fn check_ca_file(
     spec: &MemberSpec,
     cas: &[CertificateInfo],
 ) -> PlanResult<()> {
-    let (host, path) = (&spec.host, spec.pki_file("ca.crt"));
+    let host = &spec.host;
+    let path = spec.pki_file("ca.crt");
     let trusted = installed(context.observed, spec, "ca.crt").map(|pem| inspect_all(pem));
     if let Some(other) = trusted.iter().flatten().find(|ca| !cas.contains(ca)) {
         return refuse(

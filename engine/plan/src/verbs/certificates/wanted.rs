@@ -31,7 +31,8 @@ pub fn has_other_certificates(spec: &MemberSpec, view: &View) -> bool {
 }
 
 fn request(spec: &MemberSpec, members: &[MemberSpec], view: &View) -> CertificateRequest {
-    let (uses, addresses) = (CertificateUses::of(spec, members), addresses(view, spec));
+    let uses = CertificateUses::of(spec, members);
+    let addresses = addresses(view, spec);
     let mut for_clients = spec.cert_names.clone();
     for_clients.extend(spec.runs_at.iter().map(|old| old.address.clone()));
     let mut for_peers = source_addresses(view, spec);
@@ -177,7 +178,8 @@ fn shared_names(view: &View, members: &[MemberSpec], file: &str) -> Option<Certi
 /// host lack.
 pub(super) fn lacking_names(context: &VerbContext<'_>, spec: &MemberSpec) -> Vec<String> {
     let view = context.observed;
-    let (mut for_clients, mut for_peers) = (spec.cert_names.clone(), Vec::new());
+    let mut for_clients = spec.cert_names.clone();
+    let mut for_peers = Vec::new();
     let has_moved = !spec.former_addresses.is_empty();
     for_clients.extend((has_moved || spec.may_move).then(|| spec.address.clone()));
     if has_moved || walk::moves_peers(context.call.run.checked) {

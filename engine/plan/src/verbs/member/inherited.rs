@@ -99,7 +99,8 @@ fn derived_urls(spec: &MemberSpec, other: &MemberSpec, urls: &str) -> Option<Str
         std::net::IpAddr::V4(address) => Some(format!("//{address}:")),
         std::net::IpAddr::V6(address) => Some(format!("//[{address}]:")),
     };
-    let (old, new) = (host(other)?, host(spec)?);
+    let old = host(other)?;
+    let new = host(spec)?;
     let is_usable = |url: &&str| {
         [new.as_str(), "//0.0.0.0:", "//127.0.0.1:", "//localhost:", "//[::]:", "//[::1]:"]
             .iter()

@@ -37,19 +37,22 @@ fn destination(call: &VerbCall<'_>) -> PlanResult<String> {
 }
 
 pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
-    let (dest, mut request) = (destination(call)?, settings::needs(call.member()?));
+    let dest = destination(call)?;
+    let mut request = settings::needs(call.member()?);
     request.files.push(with_content(FSTAB.to_owned()));
     Ok(ProbeRequest { data_dirs: vec![dest.clone()], disks: vec![dest], ..request })
 }
 
 pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
-    let (spec, to) = (context.call.member()?, destination(&context.call)?);
+    let spec = context.call.member()?;
+    let to = destination(&context.call)?;
     if next_settings(context.facts, spec).data_dir("/") == to {
         return Ok(Work::skipped(format!("the data is already in {to}")));
     }
     let bytes = check(context, spec, &to)?;
     let service = context.installation(spec).service();
-    let (mut facts, mut work) = (context.facts.clone(), Work::default());
+    let mut facts = context.facts.clone();
+    let mut work = Work::default();
     // Each part is planned on the host as the earlier parts leave it.
     let mut then = |part: &dyn Fn(&VerbContext<'_>) -> PlanResult<Work>| {
         part(&VerbContext { facts: &facts, finds_restart: &|| true, ..*context }).map(|more| {
@@ -78,7 +81,9 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
 
 /// Returns the size of the data.
 fn check(context: &VerbContext<'_>, spec: &MemberSpec, to: &str) -> PlanResult<u64> {
-    let (host, from, dirs) = (&spec.host, &spec.data_dir, &context.facts.data_dirs);
+    let host = &spec.host;
+    let from = &spec.data_dir;
+    let dirs = &context.facts.data_dirs;
     if walk::uses(context.call.run.checked, Verb::Archive) {
         return refuse(
             "a run can't both move and replace the members' data",
@@ -178,7 +183,9 @@ fn change_settings(context: &VerbContext<'_>, spec: &MemberSpec, to: &str) -> Pl
 }
 
 fn notes(context: &VerbContext<'_>, spec: &MemberSpec, to: &str, bytes: u64) -> Vec<String> {
-    let (facts, from, mut notes) = (context.facts, &spec.data_dir, Vec::new());
+    let facts = context.facts;
+    let from = &spec.data_dir;
+    let mut notes = Vec::new();
     if spec.is_declared("etcd_data_dir") {
         notes.push(format!("afterwards, set `etcd_data_dir={to}` in the inventory"));
     }

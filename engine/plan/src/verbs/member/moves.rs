@@ -89,7 +89,9 @@ fn check_endpoint(
     new: &Endpoint,
     callers: &[HostName],
 ) -> PlanResult<()> {
-    let (host, view, name) = (context.call.host, context.observed, &new.address);
+    let host = context.call.host;
+    let view = context.observed;
+    let name = &new.address;
     if let Some(Some(listener)) =
         context.facts.ports.get(&new.port).filter(|_| old.port != new.port)
         && let Some(user) = other_use(context, listener, new)

@@ -126,7 +126,8 @@ fn reverted_note(
     let observed = context.observed.facts(&spec.host)?.files.get(&spec.config);
     let before = observed.and_then(|file| file.content.as_deref());
     let is_reverted = |name: &&str| {
-        let (wanted, written) = (value_of(edited, name), value_of(new, name));
+        let wanted = value_of(edited, name);
+        let written = value_of(new, name);
         // etcd reads these only while a member has no data.
         !name.starts_with("ETCD_INITIAL_CLUSTER")
             && wanted != written

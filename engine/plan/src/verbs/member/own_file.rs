@@ -184,7 +184,8 @@ fn check_startable(
             d.exists && !host_files::has_access(user, &d.owner, &d.group, d.mode, 1)
         });
         if dir_is_closed || !host_files::has_access(user, &file.owner, &file.group, file.mode, 4) {
-            let (owner, mode) = (&file.owner, file.mode);
+            let owner = &file.owner;
+            let mode = file.mode;
             let why = format!("`{user}` can't read {path} (owner {owner}, mode {mode:04o})");
             return Err(error(why).into());
         }

@@ -240,7 +240,8 @@ fn inventory_note(
     flag: &str,
     value: Option<String>,
 ) -> Option<String> {
-    let (variable, is_ours) = (variable_of(flag), context.installation(spec).settings.is_ours());
+    let variable = variable_of(flag);
+    let is_ours = context.installation(spec).settings.is_ours();
     let extra =
         spec.extra.iter().find(|(name, _)| *name == variable).map(|(_, value)| value.clone());
     let (place, declared) = match flag {

@@ -21,7 +21,8 @@ pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 
 pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
-    let (next, mut edits) = (next_settings(context.facts, spec), Edits::new());
+    let next = next_settings(context.facts, spec);
+    let mut edits = Edits::new();
     for flag in URL_FLAGS.into_iter().filter(|flag| next.value(flag).contains("http://")) {
         edits.push((flag.to_owned(), Some(next.value(flag).replace("http://", "https://"))));
     }

@@ -41,7 +41,8 @@ impl Outline {
         let after_failure = plan.failure_steps.iter().map(|step| names.step(step));
         let changes: String = items.chain(after_failure).collect();
         let warning = |text: &String| (text.clone(), without_numbers(&names.hide(text)));
-        let (impact, summary) = (Impact::of_any_cluster(plan), summarize(plan));
+        let impact = Impact::of_any_cluster(plan);
+        let summary = summarize(plan);
         Self {
             impact: Box::new(impact),
             concerns: summary.concerns(),

@@ -243,7 +243,8 @@ impl Sections<'_> {
 
     pub(super) fn parameters(&self, limit: usize) -> String {
         let parameters = self.review.parameters.iter().map(|p| {
-            let (name, value) = (table_cell(&p.name), table_cell(&p.value));
+            let name = table_cell(&p.name);
+            let value = table_cell(&p.value);
             format!("| {name} | {value} | {} |\n", prose(&p.from)).into()
         });
         let title = "### Parameters\n\n| parameter | value | from |\n|---|---|---|\n";

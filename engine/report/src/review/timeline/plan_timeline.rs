@@ -16,7 +16,8 @@ pub(in crate::review) fn plan_timeline(plan: &Plan) -> Timeline {
     let mut timeline = Timeline { lanes: lanes(plan), ..Timeline::default() };
     let mut before = plan.quorum_before;
     let mut is_absent = starts_without_cluster(plan);
-    let (lowest, mut outage) = (lowest_quorums(plan), None);
+    let lowest = lowest_quorums(plan);
+    let mut outage = None;
     let mut at = 0;
     for item in &plan.items {
         match item {

@@ -23,7 +23,8 @@ pub(super) type HostItems = BTreeSet<(HostName, String)>;
 pub(super) fn differences(start: &Start, schedule: &Schedule, result: &ScheduleRun) -> Vec<String> {
     let mut ignored = permanent_changes(start, result);
     ignored.extend(corrupted_files(schedule));
-    let (before, after) = (start.model.image(), result.model.image());
+    let before = start.model.image();
+    let after = result.model.image();
     let mut differences = Vec::new();
     for (name, before) in &before {
         let Some(after) = after.get(name) else {
@@ -172,7 +173,8 @@ pub(crate) fn changed_services(
             expected.running = new.running;
         }
         if new != expected {
-            let (new, old) = (describe(new), describe(old));
+            let new = describe(new);
+            let old = describe(old);
             differences.push(format!("{unit} is {new}, and was {old}"));
         }
     }

@@ -114,7 +114,8 @@ fn summarize(problems: &[String]) -> String {
 
 /// The steps within a declared outage.
 fn outage_steps(plan: &Plan) -> BTreeSet<usize> {
-    let (mut steps, mut open) = (BTreeSet::new(), false);
+    let mut steps = BTreeSet::new();
+    let mut open = false;
     for item in &plan.items {
         match item {
             PlanItem::OutageBegins { .. } => open = true,

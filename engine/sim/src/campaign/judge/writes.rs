@@ -55,7 +55,8 @@ fn unrestored_keys(
     expected: &mut AcknowledgedWrites,
 ) -> Vec<String> {
     let is_done = matches!(result.end, ScheduleEnd::Run(RunEnd::Done { .. }));
-    let (before, newest) = (existing_data(&start.model), newest_stores(start, result));
+    let before = existing_data(&start.model);
+    let newest = newest_stores(start, result);
     let mut missing = Vec::new();
     for planned in start.plan.actions() {
         let Action::RestoreKeys { restore, .. } = &planned.action else {

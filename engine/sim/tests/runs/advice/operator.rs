@@ -124,7 +124,8 @@ impl Operator {
                 Err(obstacles) => (self.advice(request, &obstacles), obstacles),
             };
             let screen = Screen::for_refusal(&obstacles, &way, TERMINAL, false).text();
-            let (steps, obstacle) = (way.steps, &obstacles[0]);
+            let steps = way.steps;
+            let obstacle = &obstacles[0];
             self.lines.extend([obstacle.reason.clone(), screen.clone()]);
             screens::check(&screen)?;
             let status = self.site.status(&[], &[]);

@@ -57,7 +57,8 @@ async fn take_over(
     let dir = tempfile::tempdir().unwrap();
     let runs = RunsDir::new(dir.path());
     let journal = runs.adopt(&plan.run, &newest.text, newest.state.turn);
-    let (journal, mut options) = (Box::new(journal.unwrap()), run_setup().options);
+    let journal = Box::new(journal.unwrap());
+    let mut options = run_setup().options;
     options.operator = "bob@ops2".to_owned();
     let finished = match way == Way::Back && newest.state.points_of_no_return == 0 {
         true => rollback(world, journal, &newest.records, options).await,
@@ -223,7 +224,8 @@ fn a_run_that_is_at_work_is_only_taken_by_force() {
         let slow = runbook_sim::OrderRef { host: host(2), step: 2, undo: false };
         world.inject(slow, runbook_sim::Fault::Slow { ms: 25_000 });
         let laptop = Laptop::new(&world, usize::MAX);
-        let (journal, options) = (laptop.journal(RUN), run_setup().options);
+        let journal = laptop.journal(RUN);
+        let options = run_setup().options;
         let ann = spawn_local(execute(laptop.clone(), journal, plan.clone(), options));
         tokio::time::sleep(Duration::from_secs(5)).await;
         let refused = take_over(&world, &plan, Takeover::default(), Way::Forward).await;

@@ -24,7 +24,8 @@ struct OnlyArchive;
 
 impl Files for OnlyArchive {
     fn digest(&self, path: &str) -> Result<FileDigest, String> {
-        let (size, sha256) = (SIZE, sha256());
+        let size = SIZE;
+        let sha256 = sha256();
         let digest = self.exists(path).then_some(FileDigest { size, sha256 });
         digest.ok_or_else(|| "No such file".to_owned())
     }

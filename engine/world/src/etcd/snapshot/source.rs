@@ -65,7 +65,8 @@ pub(super) enum Delivery {
 
 impl<F: Forward> Source<'_, F> {
     pub async fn contact(&self) -> Result<Contact, SaveError> {
-        let (spec, credentials) = (self.spec, self.credentials);
+        let spec = self.spec;
+        let credentials = self.credentials;
         let ask_status = |connection: MemberConnection| async move {
             let status = |mut client: Client| async move { client.status().await };
             let status = connection.call("status", CALL_LIMIT, status).await?;

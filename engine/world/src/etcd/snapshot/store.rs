@@ -90,7 +90,8 @@ fn describe(
     destination: Destination<'_>,
     of_member: Manifest,
 ) -> Manifest {
-    let (database, source) = (snapshot.database(), destination.source);
+    let database = snapshot.database();
+    let source = destination.source;
     let cluster_id = u64::from_str_radix(&of_member.cluster_id, 16).unwrap_or(0);
     let is_own = |receipt: &DataDirOrigin| receipt.is_of(cluster_id, database.current_revision());
     // A member that was left out of a rebuild may still run, with the old history.

@@ -37,8 +37,10 @@ impl OrderExecutor<'_> {
             action @ Action::SaveSnapshot { .. } => Box::pin(self.save_snapshot(action)).await,
             Action::StoreBackup { dest } => Box::pin(self.store_backup(dest)).await,
             Action::RestoreSecrets { source, dir, aside, files } => {
-                let (source, dir, aside, files) =
-                    (source.clone(), dir.clone(), aside.clone(), files.clone());
+                let source = source.clone();
+                let dir = dir.clone();
+                let aside = aside.clone();
+                let files = files.clone();
                 let keys = self.world.state.settings.backup_keys.clone();
                 off_thread(move || {
                     secrets::restore(&source, dir.as_ref(), aside.as_ref(), &files, &keys)

@@ -59,7 +59,8 @@ impl OrderExecutor<'_> {
         });
         secrets.extend(value.as_ref().filter(|_| is_secret));
         printed.push(masked(&String::from_utf8_lossy(&ended.stderr), &secrets).as_bytes());
-        let (output, status) = (printed.escaped(), ended.status.code());
+        let output = printed.escaped();
+        let status = ended.status.code();
         for line in output.lines() {
             let _ = self.progress.send(Progress::Line(line.to_owned()));
         }

@@ -51,7 +51,8 @@ impl RealWorld {
     ) -> Result<Result<(), LockFacts>, HostError> {
         self.state.settings.silent_hosts.begin_run();
         let json = serde_json::to_string(lock).unwrap_or_default();
-        let (run, command) = (&lock.run, LockCommand::Take(&json));
+        let run = &lock.run;
+        let command = LockCommand::Take(&json);
         let target = LockTarget { host, cluster, run };
         match self.change_lock(target, command, journal).await {
             Err(HostError::Fenced { lock, .. }) => {
@@ -137,7 +138,8 @@ impl RealWorld {
         cluster: &str,
         run: &str,
     ) -> Result<KeptRun, HostError> {
-        let (target, none) = (LockTarget { host, cluster, run }, JournalUpdate::default());
+        let target = LockTarget { host, cluster, run };
+        let none = JournalUpdate::default();
         let frames = self.run_lock_program(target, LockCommand::ShowRun, &none);
         let frames = frames.await?;
         let mut kept = KeptRun::default();
@@ -162,7 +164,8 @@ impl RealWorld {
         host: &HostName,
         cluster: &str,
     ) -> Result<KeptHistory, HostError> {
-        let (run, none) = ("", JournalUpdate::default());
+        let run = "";
+        let none = JournalUpdate::default();
         let target = LockTarget { host, cluster, run };
         let frames = self.run_lock_program(target, LockCommand::ShowHistory, &none);
         let mut kept = KeptHistory::default();

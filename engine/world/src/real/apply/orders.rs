@@ -50,7 +50,8 @@ impl World for RealWorld {
         }
         // Only a new attempt shows that an order can't be delivered.
         self.state.settings.silent_hosts.forget(host);
-        let (mask, (sender, mut printed)) = (self.mask(), tokio::sync::mpsc::unbounded_channel());
+        let mask = self.mask();
+        let (sender, mut printed) = tokio::sync::mpsc::unbounded_channel();
         let executor = OrderExecutor {
             world: self,
             host,

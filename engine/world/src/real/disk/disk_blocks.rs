@@ -51,7 +51,8 @@ impl ReadAt for Blocks {
     fn read_exact_at(&self, mut buffer: &mut [u8], mut offset: u64) -> io::Result<()> {
         let mut fetched = self.fetched();
         while !buffer.is_empty() {
-            let (number, start) = (offset / BLOCK_BYTES, offset % BLOCK_BYTES);
+            let number = offset / BLOCK_BYTES;
+            let start = offset % BLOCK_BYTES;
             let Some(block) = fetched.by_number.get(&number) else {
                 fetched.missing = Some(number);
                 return Err(io::ErrorKind::WouldBlock.into());

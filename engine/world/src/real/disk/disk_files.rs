@@ -312,7 +312,8 @@ impl Files<'_> {
     }
 
     async fn collect(&mut self, size: u64) -> Result<Vec<u8>, DiskError> {
-        let (mut bytes, mut left) = (Vec::new(), size.min(BLOCK_BYTES));
+        let mut bytes = Vec::new();
+        let mut left = size.min(BLOCK_BYTES);
         while left > 0 {
             bytes.extend(self.next_chunk(&mut left).await?);
         }
@@ -344,7 +345,8 @@ impl Files<'_> {
 
     async fn write_to(&mut self, copy: &TemporaryFile, part: Range<u64>) -> Result<(), DiskError> {
         let failed = |error| DiskError::from(copy.failed(error));
-        let (mut file, mut buffer) = (copy.reopen().map_err(failed)?, Vec::new());
+        let mut file = copy.reopen().map_err(failed)?;
+        let mut buffer = Vec::new();
         for at in part.clone().step_by(WRITE_BYTES) {
             buffer.resize((part.end - at).min(WRITE_BYTES as u64) as usize, 0);
             let mut filled = 0;

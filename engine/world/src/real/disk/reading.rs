@@ -137,7 +137,8 @@ impl RealWorld {
         let Some(stamp) = sent.stamp.take().map(|stamp| stamp.digest) else {
             return Ok(StoredData::default());
         };
-        let (fetched, size) = (&self.state.settings.fetched_databases, sent.size);
+        let fetched = &self.state.settings.fetched_databases;
+        let size = sent.size;
         if let Some(known) = fetched.header(spec, &stamp).await {
             return Ok(known);
         }
@@ -284,7 +285,9 @@ pub(crate) fn describe_log(wal: &Wal) -> StoredLog {
         let (_, key) = entries.recent_keys.iter().rfind(|(own, _)| *own == index)?;
         let (_, digest) = *entries.puts.iter().rfind(|(own, _)| *own == index)?;
         let is_unique = entries.puts.iter().filter(|(_, own)| *own == digest).count() == 1;
-        let (revision, key, digest) = (None, KeyName(key.clone()), Some(digest));
+        let revision = None;
+        let key = KeyName(key.clone());
+        let digest = Some(digest);
         is_unique.then_some((index, Write { revision, key, digest }))
     };
     StoredLog {

@@ -125,7 +125,8 @@ impl RealWorld {
     }
 
     async fn open_base(&self, path: &str) -> Result<Base, DiskError> {
-        let (state, path) = (Arc::clone(&self.state), PathBuf::from(path));
+        let state = Arc::clone(&self.state);
+        let path = PathBuf::from(path);
         let open = move || state.snapshots.open(&path, &state.settings.backup_keys);
         let plain = spawn_blocking(open).await??;
         let examined = spawn_blocking(move || examine_plain((*plain).clone()));
@@ -186,8 +187,8 @@ impl RealWorld {
         if sent.sha256.as_deref() != Some(sha256_of(&snapshot, sent.size)) {
             return Err(DiskError::ArrivedDamaged);
         }
-        let (reached, wanted) =
-            (replayed.applied_index.saturating_sub(1), wal.entries.requests.len());
+        let reached = replayed.applied_index.saturating_sub(1);
+        let wanted = wal.entries.requests.len();
         // etcd 3.4 stores no term, and its index only with a write.
         if replayed.term.is_some() && reached < wanted as u64 {
             return Err(DiskError::ReplayIncomplete { reached, wanted });

@@ -223,7 +223,8 @@ impl FetchedDatabase {
         wal: &Arc<Wal>,
     ) -> Result<(), DiskError> {
         let corrupt = AsFetched(self.file.reopen()?, self.size);
-        let (replayed, wal) = (File::open(replayed.plain.path())?, Arc::clone(wal));
+        let replayed = File::open(replayed.plain.path())?;
+        let wal = Arc::clone(wal);
         let found = spawn_blocking(move || first_contradiction(&corrupt, &replayed, &wal)).await?;
         match found.map_err(SalvageError::from)? {
             Some(revision) => Err(DiskError::ReplayContradicted { base, revision }),

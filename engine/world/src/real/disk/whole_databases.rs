@@ -52,7 +52,8 @@ impl RealWorld {
         &self,
         pairs: &[DatabasePair],
     ) -> Vec<Result<KeyEvidence, String>> {
-        let (mut opened, mut results) = (Opened::new(), Vec::new());
+        let mut opened = Opened::new();
+        let mut results = Vec::new();
         for pair in pairs {
             results.push(self.compare_pair(pair, &mut opened).await);
         }

@@ -42,7 +42,8 @@ impl RealWorld {
             Err(LinkError::Lost(detail)) => return Err(garbled(host, detail)),
         };
         let mut reader = FrameReader::new(&mut channel.output, &nonce);
-        let (mut frames, mut bytes) = (Vec::new(), 0);
+        let mut frames = Vec::new();
+        let mut bytes = 0;
         while let Some(frame) = reader.next().await {
             if frame.tag() == "end" {
                 drop(reader);

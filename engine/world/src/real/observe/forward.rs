@@ -93,7 +93,8 @@ impl Forward for SshForwarder {
                 LinkError::NotSent(error) => error,
                 LinkError::Lost(detail) => garbled(detail),
             })?;
-            let (mut frames, mut place) = (FrameReader::new(&mut channel.output, &nonce), None);
+            let mut frames = FrameReader::new(&mut channel.output, &nonce);
+            let mut place = None;
             while let Some(frame) = frames.next().await {
                 if frame.tag() == "end" {
                     drop(frames);
@@ -148,10 +149,8 @@ impl Forward for SshForwarder {
         let failed = |detail: String| HostError::Unreachable { host: host.clone(), detail };
         let name = crate::frame::nonce().map_err(|e| failed(e.to_string()))?;
         let socket = self.state.settings.control_state_dir.join(format!("f{}", &name[..12]));
-        let (local, remote) = (
-            Socket::UnixSocket { path: socket.clone().into() },
-            Socket::TcpSocket { host: address.into(), port },
-        );
+        let local = Socket::UnixSocket { path: socket.clone().into() };
+        let remote = Socket::TcpSocket { host: address.into(), port };
         match timeout(LIMIT, session.request_port_forward(ForwardType::Local, local, remote)).await
         {
             Ok(Ok(())) => {}

@@ -22,8 +22,8 @@ pub struct FoundCopies {
 
 impl RealWorld {
     pub(crate) async fn search_host(&self, host: &HostName, query: &CopyQuery) -> SearchResult {
-        let (known, key) =
-            (&self.state.settings.found_copies.searches, (host.clone(), query.clone()));
+        let known = &self.state.settings.found_copies.searches;
+        let key = (host.clone(), query.clone());
         if let Some(result) = known.lock().await.get(&key) {
             return result.clone();
         }
@@ -43,15 +43,16 @@ impl RealWorld {
         found: &FoundPath,
         is_whole: bool,
     ) -> FileContent {
-        let (known, prefix) = (&self.state.settings.found_copies.files, format!("{host}:"));
+        let known = &self.state.settings.found_copies.files;
+        let prefix = format!("{host}:");
         let key = (format!("{prefix}{}", found.path), is_whole);
         if let Some(content) = known.lock().await.get(&key) {
             return content.clone();
         }
         let file =
             TreeFile { path: key.0.clone().into(), size: found.size, modified_s: found.modified_s };
-        let (tree, keys) =
-            (self.host_tree(host.clone(), host.as_str()), self.backup_keys().without_asking());
+        let tree = self.host_tree(host.clone(), host.as_str());
+        let keys = self.backup_keys().without_asking();
         let read = move || {
             if is_whole { read_whole(&tree, &file, &keys) } else { read_start(&tree, &file) }
         };

@@ -191,13 +191,15 @@ impl Observe for RealWorld {
     }
 
     async fn snapshot(&self, path: &SnapshotName, sha256: Option<&str>) -> SnapshotFacts {
-        let (file, expected) = (path.clone(), sha256.map(str::to_owned));
+        let file = path.clone();
+        let expected = sha256.map(str::to_owned);
         // Hashing a large file would block the async threads.
         let state = Arc::clone(&self.state);
         // The members' probes report a password file that can't be read.
         let user = self.specs.values().find_map(|spec| self.members.user(spec).ok()?);
         let read = move || {
-            let (unpacked, settings) = (&state.snapshots, &state.settings);
+            let unpacked = &state.snapshots;
+            let settings = &state.settings;
             snapshot_facts(&file, expected.as_deref(), unpacked, settings, user.as_ref())
         };
         tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| SnapshotFacts {
@@ -297,7 +299,9 @@ impl RealWorld {
         for pause_ms in [first_ms, 1_000, 1_000] {
             self.sleep(pause_ms).await;
             // A task goes on if the member answers first. A cancelled probe would lose its shell.
-            let (world, host, request) = (self.clone(), spec.host.clone(), spec.leaderless_probe());
+            let world = self.clone();
+            let host = spec.host.clone();
+            let request = spec.leaderless_probe();
             let probe = tokio::spawn(async move { world.probe(&host, &request).await });
             let facts = match probe.await {
                 Ok(facts) => facts.ok()?,

@@ -77,8 +77,8 @@ impl OrderExecutor<'_> {
             0 => self.deadline.at(),
             _ => self.deadline.at().min(Instant::now() + Duration::from_secs(*wait_s)),
         };
-        let (spec, is_restart) =
-            (self.world.maintained(self.host), *state == ServiceState::Restarted);
+        let spec = self.world.maintained(self.host);
+        let is_restart = *state == ServiceState::Restarted;
         if let Some(spec) = spec.filter(|_| is_restart || *state == ServiceState::Stopped) {
             let is_blocked = pod.block_hook(spec).await?;
             // The next pod must wait until the block is gone, because its scripts don't expect one.

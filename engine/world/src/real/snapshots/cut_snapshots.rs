@@ -33,7 +33,8 @@ impl UnpackedSnapshots {
     ) -> Result<Arc<CutSnapshot>, String> {
         let original =
             self.open(Path::new(earlier.snapshot), keys).map_err(|error| with_help(&error))?;
-        let (name, source) = (earlier.to_string(), earlier.snapshot);
+        let name = earlier.to_string();
+        let source = earlier.snapshot;
         let mut cuts = self.cuts.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = cuts.get(&name) {
             return Ok(Arc::clone(known));

@@ -176,7 +176,8 @@ impl RealWorld {
         revision: Option<i64>,
         is_wanted: impl Fn(&[u8]) -> bool + Send + 'static,
     ) -> Result<SnapshotKeys, KeysProblem> {
-        let (state, path) = (Arc::clone(&self.state), path.to_owned());
+        let state = Arc::clone(&self.state);
+        let path = path.to_owned();
         let read = move || {
             let file = state.snapshots.open(Path::new(&path), &state.settings.backup_keys);
             let file = file.map_err(|error| source_problem(error.to_string(), &error.help()))?;
@@ -249,7 +250,8 @@ impl RealWorld {
         if count == 0 || undo && (is_unwritten || self.was_compacted(restore).await) {
             return Ok(None);
         }
-        let (sha256, revision) = (restore.sha256.as_deref(), Some(restore.revision));
+        let sha256 = restore.sha256.as_deref();
+        let revision = Some(restore.revision);
         let source = if !restore.has_source() {
             None
         } else {

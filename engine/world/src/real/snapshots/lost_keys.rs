@@ -69,7 +69,8 @@ impl RealWorld {
         let Some(kept) = stake.replacement(view) else {
             return;
         };
-        let (copies, began) = (stake.counted_copies(view), Instant::now());
+        let copies = stake.counted_copies(view);
+        let began = Instant::now();
         let in_doubt = view.backup_in_doubt.as_ref().map(|backup| DataCopy {
             id: Some(CopyId::File(backup.path.clone())),
             ..DataCopy::of_backup(backup)
@@ -102,11 +103,13 @@ impl RealWorld {
         for copy in others
             .filter(|copy| copy.id != kept.id && data::compare(&kept, copy) == Comparison::Contains)
         {
-            let (name, keys) = (copy.source.to_string(), KeyCount::Counted(KeyLoss::default()));
+            let name = copy.source.to_string();
+            let keys = KeyCount::Counted(KeyLoss::default());
             forecast.other_copies.push(CountedCopy { name, keys });
         }
         for (host, why) in stake.unread_disks(view) {
-            let (name, keys) = (format!("`{host}`"), KeyCount::Unknown { why, total: None });
+            let name = format!("`{host}`");
+            let keys = KeyCount::Unknown { why, total: None };
             forecast.other_copies.push(CountedCopy { name, keys });
         }
     }
@@ -178,7 +181,8 @@ impl Count<'_> {
     }
 
     async fn diff(&mut self) -> Result<KeyLoss, String> {
-        let (kept, copy) = (self.kept, self.copy);
+        let kept = self.kept;
+        let copy = self.copy;
         let backup = self.plan.forecast.backup.as_ref();
         let removal = self.plan.actions().find_map(|planned| {
             let (source, removal) = planned.action.lease_removal()?;
@@ -235,7 +239,8 @@ impl Count<'_> {
         copy: &DataCopy<'_>,
         read: impl FnOnce(&KeyHistory) -> Result<T, Box<dyn Error + Send + Sync>> + Send + 'static,
     ) -> Result<T, String> {
-        let (name, deadline) = (copy.source, self.deadline());
+        let name = copy.source;
+        let deadline = self.deadline();
         let size = match name {
             Source::Backup(backup) => backup.size,
             _ => copy.database.size,

@@ -31,9 +31,11 @@ impl RealWorld {
         path: &str,
         read: impl FnOnce(&Path) -> Option<T> + Send + 'static,
     ) -> Option<T> {
-        let (state, path) = (Arc::clone(&self.state), SnapshotName::from(path));
+        let state = Arc::clone(&self.state);
+        let path = SnapshotName::from(path);
         let open = move || {
-            let (unpacked, keys) = (&state.snapshots, &state.settings.backup_keys.without_asking());
+            let unpacked = &state.snapshots;
+            let keys = &state.settings.backup_keys.without_asking();
             match path.earlier() {
                 Some(earlier) => read(&unpacked.cut(earlier, keys).ok()?.file.path()),
                 None => read(unpacked.open(path.as_ref(), keys).ok()?.path()),

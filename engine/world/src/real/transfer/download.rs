@@ -20,7 +20,8 @@ impl OrderExecutor<'_> {
             Some(Err(why)) => return failed(why),
             None => return failed("it exceeded its time limit".to_owned()),
         };
-        let (source, dest) = (source.clone(), dest.to_owned());
+        let source = source.clone();
+        let dest = dest.to_owned();
         match tokio::task::spawn_blocking(move || store(&fetched.path(), &source, dest.as_ref()))
             .await
         {

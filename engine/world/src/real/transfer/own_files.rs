@@ -34,7 +34,8 @@ impl RealWorld {
     pub(crate) async fn own_files(&self, host: &HostName, source: &SnapshotName) -> Candidates {
         let member = self.specs.get(host);
         let copy = member.and_then(|spec| Some(spec.in_directory(spec.data_copy.as_ref()?)));
-        let (mut paths, mut database) = (Vec::new(), None);
+        let mut paths = Vec::new();
+        let mut database = None;
         for spec in member.into_iter().chain(&copy) {
             paths.push(format!("{}/db", V2Query::of(spec).snap_dir));
             database = self.state.settings.fetched_databases.last(spec).await.or(database);
@@ -88,8 +89,10 @@ fn changes(
 ) -> io::Result<Option<Vec<Range<u64>>>> {
     let mut old = BufReader::with_capacity(1 << 20, old.chain(io::repeat(0)));
     let mut new = BufReader::with_capacity(1 << 20, new);
-    let (mut before, mut after) = (vec![0; BLOCK_BYTES as usize], vec![0; BLOCK_BYTES as usize]);
-    let (mut ranges, mut changed) = (Vec::<Range<u64>>::new(), 0);
+    let mut before = vec![0; BLOCK_BYTES as usize];
+    let mut after = vec![0; BLOCK_BYTES as usize];
+    let mut ranges = Vec::<Range<u64>>::new();
+    let mut changed = 0;
     for start in (0..size).step_by(BLOCK_BYTES as usize) {
         let end = size.min(start + BLOCK_BYTES);
         let length = (end - start) as usize;

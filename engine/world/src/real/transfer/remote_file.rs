@@ -41,7 +41,8 @@ impl RemoteFile<'_> {
         let meter = self.meter_from(0);
         let mut segment = Segment::first(0..self.size);
         while segment.is_sample() {
-            let (limit, started) = (segment.limit.unwrap_or(Duration::MAX), Instant::now());
+            let limit = segment.limit.unwrap_or(Duration::MAX);
+            let started = Instant::now();
             let (written, ends) = channel();
             let fetching = self.fetch_segment(&segment, copy, written, &meter);
             let reached = match timeout(limit, fetching).await {
@@ -108,7 +109,8 @@ impl RemoteFile<'_> {
         written: Sender<u64>,
         meter: &Meter,
     ) -> Result<(), DiskError> {
-        let (range, encoding) = (&segment.range, segment.encoding);
+        let range = &segment.range;
+        let encoding = segment.encoding;
         let streams = self.streams(encoding);
         let length = (range.end - range.start).div_ceil(streams);
         let border = |number: u64| (range.start + length * number).min(range.end);

@@ -105,14 +105,17 @@ impl OrderExecutor<'_> {
                 continue;
             };
             let candidates = self.world.own_files(self.host, source).await;
-            let (source, sha256, size) = (source.clone(), sha256.clone(), *size);
+            let source = source.clone();
+            let sha256 = sha256.clone();
+            let size = *size;
             let state = Arc::clone(&self.world.state);
             let removal = action.lease_removal().map(|(_, removal)| removal).unwrap_or_default();
             let bump = *bump;
             let is_restored = *defragment || bump.is_some() || !removal.is_empty();
             let progress = self.progress.clone();
             let open = move || {
-                let (snapshots, keys) = (&state.snapshots, &state.settings.backup_keys);
+                let snapshots = &state.snapshots;
+                let keys = &state.settings.backup_keys;
                 if !is_restored {
                     let path = snapshots
                         .path_to_send(&source, size, keys)
@@ -306,10 +309,12 @@ impl OrderExecutor<'_> {
         prefix: String,
         codec: Option<Codec>,
     ) -> std::io::Result<(UploadStream, u64)> {
-        let (path, size) = (source.path.clone(), source.size);
+        let path = source.path.clone();
+        let size = source.size;
         let opened = tokio::task::spawn_blocking(move || open_at(&path, offset, &prefix, size));
         let (file, start) = opened.await??;
-        let (files, codec) = (&self.world.state.packed_files, codec.filter(|_| start < size));
+        let files = &self.world.state.packed_files;
+        let codec = codec.filter(|_| start < size);
         let meter = || self.world.meter(self.host, "sending the file", size);
         let is_far = (self.world.state.link(self.host)).is_ok_and(|link| link.is_far());
         let bottleneck = if is_far { Bottleneck::Link } else { Bottleneck::Processor };

@@ -62,7 +62,9 @@ impl UploadStream {
     }
 
     async fn send_plain(&self, segment: &Segment, input: &mut ChannelInput) -> io::Result<u64> {
-        let (mut at, end, started) = (segment.range.start, segment.range.end, Instant::now());
+        let mut at = segment.range.start;
+        let end = segment.range.end;
+        let started = Instant::now();
         let block = (end - at).div_ceil(segment.limit.map_or(1, |_| SAMPLE_BLOCKS));
         while at < end && segment.limit.is_none_or(|limit| started.elapsed() < limit) {
             let length = block.min(end - at);

@@ -28,7 +28,8 @@ async fn a_lock_counts_under_every_name_of_its_member() {
     let lab = Lab::local();
     std::os::unix::fs::symlink(lab.path("data"), lab.path("link")).unwrap();
     let take = async |cluster: &str, data_dir: &str, run: &str| {
-        let (world, none) = (named(&lab, cluster, data_dir), JournalUpdate::default());
+        let world = named(&lab, cluster, data_dir);
+        let none = JournalUpdate::default();
         let taken = world.lock(&lab.host, cluster, &lock_facts(run), &none).await;
         taken.unwrap()
     };
@@ -42,7 +43,8 @@ async fn a_lock_counts_under_every_name_of_its_member() {
     let facts = prod.probe(&lab.host, &request).await.unwrap();
     assert_eq!(facts.lock, Some(lock_facts("r1")));
     let target = LockTarget { host: &lab.host, cluster: "prod", run: "r1" };
-    let (summary, paths) = (RunSummary::default(), [lab.root(), lab.path("gone")]);
+    let summary = RunSummary::default();
+    let paths = [lab.root(), lab.path("gone")];
     let broken = prod.break_lock(target, &summary, &paths).await.unwrap();
     assert!(broken.was_held && broken.other.is_none(), "{broken:?}");
     assert_eq!(broken.left, [lab.root()]);
@@ -52,8 +54,10 @@ async fn a_lock_counts_under_every_name_of_its_member() {
 #[tokio::test]
 async fn a_later_turn_shuts_out_the_earlier_one_for_good() {
     let lab = Lab::local();
-    let (world, host) = (&lab.world, &lab.host);
-    let (ann, bob) = (lock_facts("r1"), LockFacts { holder: "bob".into(), ..lock_facts("r1") });
+    let world = &lab.world;
+    let host = &lab.host;
+    let ann = lock_facts("r1");
+    let bob = LockFacts { holder: "bob".into(), ..lock_facts("r1") };
     let taken = world.lock(host, "c", &ann, &update(0, 0, "it's $(one)\n")).await;
     assert_eq!(taken.unwrap(), Ok(()));
     let with_records = |journal| Order {
@@ -85,7 +89,8 @@ async fn a_later_turn_shuts_out_the_earlier_one_for_good() {
 #[tokio::test]
 async fn a_host_keeps_twenty_journals_and_every_summary() {
     let lab = Lab::local();
-    let (world, host) = (&lab.world, &lab.host);
+    let world = &lab.world;
+    let host = &lab.host;
     let large = "x".repeat(9 << 20);
     for number in 1..=22 {
         let run = format!("r{number}");
@@ -101,6 +106,7 @@ async fn a_host_keeps_twenty_journals_and_every_summary() {
     let kept = world.kept_run(host, "c", "r22").await.unwrap();
     assert!(kept.journals[0].text == large.as_bytes());
     let kept = world.kept_history(host, "c").await.unwrap();
-    let (history, unreadable) = (kept.files.concat(), kept.unreadable);
+    let history = kept.files.concat();
+    let unreadable = kept.unreadable;
     assert_eq!((history.len(), unreadable), (22, 0));
 }

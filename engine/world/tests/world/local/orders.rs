@@ -217,7 +217,8 @@ async fn reuses_a_shell_and_replaces_a_dead_one() {
 #[tokio::test]
 async fn records_of_a_newer_release_stay_as_they_are() {
     let lab = Lab::local();
-    let (first, second) = (lock_facts("r1"), lock_facts("r2"));
+    let first = lock_facts("r1");
+    let second = lock_facts("r2");
     lab.world.lock(&lab.host, "c", &first, &Default::default()).await.unwrap().unwrap();
     let records = lab.world.settings().host_state_root.clone().unwrap();
     let format = format!("{records}/.format");

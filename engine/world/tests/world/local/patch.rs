@@ -51,7 +51,8 @@ async fn a_patch_is_applied_once_and_can_be_undone() {
 #[tokio::test]
 async fn a_file_that_has_changed_is_left_alone() {
     let lab = Lab::local().locked("r1").await;
-    let (path, rotated) = (lab.path("file"), OLD.replace("tig", "zeb"));
+    let path = lab.path("file");
+    let rotated = OLD.replace("tig", "zeb");
     fs::write(&path, &rotated).unwrap();
     let actions = vec![set_b(&path, "1"), set_b(&path, "2")];
     let outcomes = lab.apply(order("r1", actions)).await.unwrap();

@@ -28,7 +28,8 @@ fn wait_then_log(lab: &Lab, line: &str) -> Action {
 }
 
 fn start(lab: &Arc<Lab>, order: &Order) -> tokio::task::JoinHandle<Vec<Outcome>> {
-    let (lab, order) = (lab.clone(), order.clone());
+    let lab = lab.clone();
+    let order = order.clone();
     tokio::spawn(async move { lab.apply(order).await.unwrap() })
 }
 
@@ -128,7 +129,8 @@ async fn resumes_an_interrupted_upload() {
     let (tx, mut seen) = tokio::sync::mpsc::unbounded_channel();
     let other = lab.new_world();
     let sending = tokio::spawn({
-        let (host, order) = (lab.host.clone(), order.clone());
+        let host = lab.host.clone();
+        let order = order.clone();
         async move { other.apply(&host, order, tx).await }
     });
     while !matches!(seen.recv().await.unwrap(), Progress::Transfer(..)) {}

@@ -226,7 +226,8 @@ impl RealCluster {
     ) -> Result<(), OperationResult> {
         let mut options = AlarmOptions::new();
         options.with_member(self.id(i));
-        let (off, kind) = (AlarmAction::Deactivate, AlarmType::Nospace);
+        let off = AlarmAction::Deactivate;
+        let kind = AlarmType::Nospace;
         within(limit, client.alarm(off, kind, Some(options))).await?;
         Ok(())
     }
@@ -258,7 +259,8 @@ impl RealCluster {
         let spec = self.cluster.members[i].spec.clone();
         let path = self.snapshot().display().to_string();
         let initial = format!("{}={}", spec.name, spec.peer_url());
-        let (dir, url) = (spec.data_dir.clone(), spec.peer_url());
+        let dir = spec.data_dir.clone();
+        let url = spec.peer_url();
         // 3.4 has no etcdutl, and since 3.6, etcdctl can't restore.
         let tools = ["etcdutl", "etcdctl"].map(|name| self.cluster.bin.join(name));
         let out = Command::new(tools.iter().find(|tool| tool.exists()).unwrap())

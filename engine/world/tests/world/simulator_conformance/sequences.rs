@@ -431,7 +431,8 @@ fn run_all(runs: &[NamedRun<'_>]) -> Vec<(String, Result<Compared, String>)> {
 /// Fails if any sequence shows a difference.
 pub fn check_all(runs: &[NamedRun<'_>]) {
     let ends = run_all(runs);
-    let (mut agreed, mut counts) = (0, [0; 3]);
+    let mut agreed = 0;
+    let mut counts = [0; 3];
     let mut differences = Vec::new();
     for (name, end) in &ends {
         match end {

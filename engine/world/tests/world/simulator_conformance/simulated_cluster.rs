@@ -140,7 +140,8 @@ impl SimulatedCluster {
                 result_of(self.edit(|m| m.write(&t, key, Some("a value"))))
             }
             Operation::PutLarge(t, key) => {
-                let (t, value) = (self.host(*t), "7".repeat(LARGE_VALUE));
+                let t = self.host(*t);
+                let value = "7".repeat(LARGE_VALUE);
                 result_of(self.edit(|m| m.write(&t, key, Some(&value))))
             }
             Operation::Delete(t, key) => {
@@ -149,20 +150,24 @@ impl SimulatedCluster {
             }
             Operation::Add(t, i, learner) => self.add(*t, *i, *learner),
             Operation::Promote(t, i) => {
-                let (t, id) = (self.host(*t), self.id(*i));
+                let t = self.host(*t);
+                let id = self.id(*i);
                 result_of(self.edit(|m| m.member_promote(&t, id)))
             }
             Operation::Remove(t, i) => {
-                let (t, id) = (self.host(*t), self.id(*i));
+                let t = self.host(*t);
+                let id = self.id(*i);
                 result_of(self.edit(|m| m.member_remove(&t, id)))
             }
             Operation::Update(t, i, port) => {
-                let (t, id) = (self.host(*t), self.id(*i));
+                let t = self.host(*t);
+                let id = self.id(*i);
                 let urls = [at_port(&self.specs[*i], *port)];
                 result_of(self.edit(|m| m.member_update(&t, id, &urls)))
             }
             Operation::MoveLeader(t, to) => {
-                let (t, id) = (self.host(t.unwrap_or(leader)), self.id(*to));
+                let t = self.host(t.unwrap_or(leader));
+                let id = self.id(*to);
                 result_of(self.edit(|m| m.transfer_leader(&t, id)))
             }
             Operation::Compact(t, before) => {
@@ -173,7 +178,8 @@ impl SimulatedCluster {
             Operation::Defragment(i) => self.defragment(*i),
             Operation::Fill(t) => self.fill(*t),
             Operation::Disarm(t, i) => {
-                let (t, id) = (self.host(*t), self.id(*i));
+                let t = self.host(*t);
+                let id = self.id(*i);
                 result_of(self.edit(|m| m.disarm_nospace(&t, id)))
             }
             Operation::Change(t, change) => self.change(*t, change),
@@ -185,7 +191,8 @@ impl SimulatedCluster {
     }
 
     fn add(&mut self, through: usize, i: usize, learner: bool) -> OperationResult {
-        let (host, urls) = (self.host(through), [self.specs[i].peer_url()]);
+        let host = self.host(through);
+        let urls = [self.specs[i].peer_url()];
         let added = self.edit(|m| m.member_add(&host, &urls, learner));
         if let Ok(id) = added {
             let name = self.specs[i].name.clone();

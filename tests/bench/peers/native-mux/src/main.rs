@@ -50,12 +50,10 @@ async fn main() -> AnyResult<()> {
     };
     let mut running = tokio::task::JoinSet::new();
     for host in hosts.split(',') {
-        let (config, masters, host, job) = (
-            config.to_owned(),
-            masters.to_owned(),
-            host.to_owned(),
-            job.clone(),
-        );
+        let config = config.to_owned();
+        let masters = masters.to_owned();
+        let host = host.to_owned();
+        let job = job.clone();
         running.spawn(async move {
             on_host(&config, &masters, &host, job)
                 .await
