@@ -62,7 +62,7 @@ pub fn default_store(cluster: &LocalCluster) -> PathBuf {
     dir.map(|entry| entry.unwrap().path()).next().unwrap()
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn restores_the_latest_backup() {
     let cluster = cluster("");
@@ -266,7 +266,7 @@ fn backup_with_small_files(cluster: &LocalCluster) -> CommandOutput {
     }
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn status_reports_old_failed_and_missing_backups() {
     let cluster = cluster("backup_store=store\n");
@@ -309,7 +309,7 @@ fn status_reports_old_failed_and_missing_backups() {
     assert!(status().contains("the newest backup is 3 days old"));
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn status_reports_the_failed_backup_of_another_user() {
     let cluster = LocalCluster::new(1, 1);
@@ -381,7 +381,7 @@ fn status_reports_a_newest_backup_that_is_empty() {
     assert!(!status_text(&cluster, "table").contains("can't be restored"));
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_backup_that_finds_corruption_is_saved_and_fails() {
     let cluster = deployed(1, "backup_keep=daily 1d\n");

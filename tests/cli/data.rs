@@ -129,7 +129,7 @@ fn own_restore(cluster: &LocalCluster, before: &str, program: &str) {
     cluster.sandbox.write("own.etcdrb", text.as_bytes());
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_refusal_after_the_stop_starts_the_members_again() {
     let cluster = deployed(3, "");
@@ -272,7 +272,7 @@ fn replays_the_log(version: &str) {
     }
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn replays_the_log_onto_any_database_of_its_history() {
     replays_the_log("3.7.4");

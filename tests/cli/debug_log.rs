@@ -40,7 +40,7 @@ fn a_level_instead_of_a_file_gets_a_warning() {
         .assert_stderr(0, &["the log goes to `./debug`"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn the_log_explains_a_diagnosis_and_has_no_secret() {
     use base64::Engine as _;

@@ -39,7 +39,7 @@ fn put_with_lease(cluster: &LocalCluster, key: &str, seconds: u32) -> String {
     id.to_owned()
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn only_short_leases_end_if_only_the_backup_is_left() {
     let cluster = LocalCluster::prepare(1, "leases=of-the-dhcp-server\n");
@@ -157,7 +157,7 @@ fn assert_old_client_reads(cluster: &LocalCluster) {
     assert_eq!(shell(cluster, &get), "/kept\nw\n");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_backup_brings_back_the_ca() {
     let cluster = with_secrets();
@@ -178,7 +178,7 @@ fn a_backup_brings_back_the_ca() {
     assert_eq!(with_key, "600 ./old/ca.key\n600 ./pki/ca.key\n");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_deploy_after_the_disaster_is_refused_and_can_be_corrected() {
     let cluster = with_secrets();
@@ -193,7 +193,7 @@ fn a_deploy_after_the_disaster_is_refused_and_can_be_corrected() {
     assert_old_client_reads(&cluster);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_blank_host_gets_no_other_ca_than_its_peers() {
     let cluster = LocalCluster::new(3, 3);
@@ -245,7 +245,7 @@ fn a_directory_names_its_cluster_without_neighbors() {
     assert_eq!(label(), "etcd");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn leases_stay_if_the_cluster_or_its_disks_still_have_them() {
     for is_serving in [true, false] {

@@ -22,7 +22,7 @@ fn assert_has(text: &str, part: &str) {
     assert!(text.contains(part), "no `{part}` in: {text}");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn keys_show_the_history_after_a_compaction() {
     for is_emptied in [false, true] {
@@ -46,7 +46,7 @@ fn keys_show_the_history_after_a_compaction() {
 }
 
 /// Only the directory has the last write, and only the stopped member has the right first value.
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_found_directory_with_a_wrong_old_value_needs_a_person() {
     for (value, code) in [("WRONG VALUE", 3), ("RIGHT VALUE", 0)] {

@@ -131,7 +131,7 @@ fn logins_are_only_required_after_a_question() {
 }
 
 /// The plan can't know whether a shell command stops the member, and doesn't follow links.
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn the_host_keeps_the_files_that_etcd_has_open() {
     let cluster = LocalCluster::new(1, 1);

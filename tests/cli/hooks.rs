@@ -6,7 +6,7 @@ use crate::composition::logs;
 use crate::fleet::LocalFleet;
 use crate::local_cluster::LocalCluster;
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn surround_what_repair_does_and_cannot_keep_a_cluster_down() {
     let cluster = LocalCluster::new(1, 1);

@@ -28,7 +28,7 @@ fn set_bin_dir(cluster: &LocalCluster, inventory: &str, n: usize) {
     fs::write(path, text.replace(&format!("etcd{n} "), &line)).unwrap();
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn deploy_leads_to_scale_up_which_copies_the_binaries() {
     let cluster = LocalCluster::new(2, 1);

@@ -59,7 +59,7 @@ fn a_file_of_variables_may_have_more_than_the_runbook_needs() {
         .assert_stderr(10, &["`snapshot`"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn the_hosts_answer_for_variables_with_another_meaning() {
     let cluster = plain_cluster();

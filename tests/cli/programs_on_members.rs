@@ -223,7 +223,7 @@ fn a_loop_fails_if_its_member_does_not_return() {
     }
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_run_that_costs_quorum_fails() {
     let cluster = LocalCluster::new(3, 3);
@@ -242,7 +242,7 @@ fn a_run_that_costs_quorum_fails() {
     cluster.etcdctl(&["put", "probe", "x"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_runbook_without_targets_that_costs_quorum_fails() {
     let cluster = LocalCluster::new(3, 3);

@@ -331,7 +331,7 @@ fn a_backup_without_a_requested_secret_is_saved_and_fails() {
     assert_eq!(cluster.sandbox.runbook(&["resume", "last", "--yes"]).code, 2);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_held_snapshot_is_encrypted_and_moved_by_the_next_backup() {
     let cluster = deployed(3, "backup_store=store\n");
@@ -392,7 +392,7 @@ fn a_backup_that_misses_a_misspelled_setting_is_saved_and_fails() {
     assert_ne!(fs::read_dir(store).unwrap().count(), 0);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_saved_plan_or_a_resumed_backup_moves_the_snapshot_of_a_superseded_recovery() {
     for is_saved_plan in [true, false] {

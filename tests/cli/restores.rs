@@ -30,7 +30,7 @@ fn plain_etcdctl(cluster: &LocalCluster, words: &[&str]) -> bool {
     command.args(words).output().unwrap().status.success()
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn takes_no_backup_of_another_cluster_with_the_same_addresses() {
     let cluster = LocalCluster::new(2, 1);
@@ -113,7 +113,7 @@ fn deploy_starts_no_empty_cluster_beside_its_backups() {
     assert_eq!(value(&cluster, "key"), "saved");
 }
 
-#[runbook_test::needs(server, etcd_3_4, full_run)]
+#[runbook_test::needs(server, etcd_3_4)]
 #[test]
 fn bumps_the_revision_for_an_etcd_that_cannot() {
     let variables = "etcd_scheme=http\netcd_install=archive\netcd_archive=archives\n";
@@ -147,7 +147,7 @@ fn bumps_the_revision_for_an_etcd_that_cannot() {
     }
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn restores_the_same_snapshot_again_only_on_request() {
     let cluster = LocalCluster::new(2, 1);
@@ -196,7 +196,7 @@ fn wait_for_no_quorum(cluster: &LocalCluster, inventory: &str) {
     assert!(lost, "{}", plans().stdout);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn clears_the_alarm_of_a_full_snapshot_once_the_quota_is_large_enough() {
     let cluster = LocalCluster::prepare(2, "etcd_scheme=http\netcd_quota_bytes=1MiB\n");
@@ -258,7 +258,7 @@ fn refuses_a_password_that_the_snapshot_does_not_have() {
     assert!(plain_etcdctl(&cluster, &["--user=root:old", "put", "key", "value"]));
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn says_that_no_snapshot_holds_v2_keys() {
     // The second count saves the v2 store to a file after a few writes, which is searched before the log.

@@ -30,7 +30,7 @@ fn write_runbook(cluster: &LocalCluster, body: &str) {
     cluster.sandbox.write("own.etcdrb", text.as_bytes());
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn counts_what_a_restore_loses_and_reports_its_outage() {
     let cluster = LocalCluster::new(3, 3);

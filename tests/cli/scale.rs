@@ -229,7 +229,7 @@ fn a_limit_that_leaves_out_a_newcomer_is_refused_before_any_change() {
     assert!(!cluster.sandbox.path().join("e4").exists());
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_limit_leaves_no_half_of_a_replacement() {
     let cluster = LocalCluster::new(4, 3);
@@ -249,7 +249,7 @@ fn a_limit_leaves_no_half_of_a_replacement() {
     assert_eq!(cluster.voters(), ["etcd1", "etcd2", "etcd3"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_limit_drops_no_compaction() {
     let cluster = LocalCluster::new(3, 3);

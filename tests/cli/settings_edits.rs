@@ -38,7 +38,7 @@ fn restore_after(cluster: &LocalCluster, line: &str, more: &[&str]) -> CommandOu
     cluster.sandbox.runbook(&[&words, more].concat())
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn settings_from_any_file_verb_survive_a_restore() {
     let cluster = cluster();

@@ -104,7 +104,7 @@ fn has_internal_name(output: &CommandOutput) -> bool {
         .any(|name| text.contains(name))
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn what_passes_the_simulation_also_plans() {
     let cluster = LocalCluster::new(1, 1);

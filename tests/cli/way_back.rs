@@ -52,7 +52,7 @@ fn the_printed_command_brings_every_write_back_and_says_what_it_loses() {
     ends_with(0, &cluster, "status");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn writes_that_are_only_in_the_wal_or_on_another_host_come_back() {
     let cluster = deployed(3, "");
@@ -104,7 +104,7 @@ fn a_directory_with_a_corrupt_wal_is_refused() {
     assert_eq!(count(&cluster, "after"), 1);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn status_leads_to_a_kept_directory_if_the_member_has_no_data() {
     let cluster = deployed(1, "");

@@ -60,7 +60,7 @@ impl LocalFleet {
     }
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn continues_from_any_machine() {
     let fleet = LocalFleet::planned(&["a", "b", "c"], &["--waves", "1,rest"]);

@@ -289,7 +289,7 @@ fn prune_removes_what_killed_runs_left_behind() {
 }
 
 /// A backup every 12 hours for over a year, each followed by `prune`.
-#[runbook_test::needs(time, full_run)]
+#[runbook_test::needs(time)]
 #[test]
 fn keeps_the_last_backup_of_each_period() {
     let store = TestStore::new();

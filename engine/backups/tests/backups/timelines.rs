@@ -28,7 +28,7 @@ fn event() -> impl Strategy<Value = Event> {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    #[runbook_test::needs(time, full_run)]
+    #[runbook_test::needs(time)]
     #[test]
     fn prune_keeps_its_rules(events in prop::collection::vec((prop::bool::weighted(0.25), event()), 1..100)) {
         let mut stores = Stores::new();

@@ -64,7 +64,7 @@ fn settings(inventory: &Inventory, host: &HostName) -> Value {
     })
 }
 
-#[runbook_test::needs(time, full_run)]
+#[runbook_test::needs(time)]
 #[test]
 fn connects_as_ansible_does() {
     let answers = std::io::read_to_string(flate2::read::GzDecoder::new(ANSWERS)).unwrap();

@@ -275,7 +275,7 @@ fn check_every_flag(tool: Tool) {
     }
 }
 
-#[runbook_test::needs(time, full_run)]
+#[runbook_test::needs(time)]
 #[test]
 fn every_flag_in_an_environment_file_is_kept_or_refused() {
     check_every_flag(kubespray);

@@ -313,7 +313,7 @@ fn new_leader_is_drift_only_if_it_changes_the_plan() {
 }
 
 /// Saves the plan of every test case twice, and reads it back.
-#[runbook_test::needs(time, full_run)]
+#[runbook_test::needs(time)]
 #[test]
 fn same_input_gives_same_file_except_for_run_id() {
     let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cases");
@@ -348,7 +348,7 @@ fn same_input_gives_same_file_except_for_run_id() {
 }
 
 proptest! {
-    #[runbook_test::needs(time, full_run)]
+    #[runbook_test::needs(time)]
     #[test]
     fn ignores_values_that_change_by_themselves(
         revision in 1000i64..1_000_000,

@@ -84,7 +84,7 @@ fn is_over((end, serving): &(RunEnd, usize), planned_members: usize) -> bool {
     }
 }
 
-#[runbook_test::needs(time, full_run)]
+#[runbook_test::needs(time)]
 #[test]
 fn resume_finishes_each_shipped_runbook_after_a_power_cut_in_any_action() {
     let mut unfinished = Vec::new();

@@ -52,7 +52,7 @@ fn unchecked_bytes(image: &TestImage) -> Vec<bool> {
     unchecked
 }
 
-#[runbook_test::needs(time, full_run)]
+#[runbook_test::needs(time)]
 #[test]
 fn finds_flipped_bits() {
     let image = image();

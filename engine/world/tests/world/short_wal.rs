@@ -192,7 +192,7 @@ fn evidence(log: &StoredLog, database: Option<&StoredDatabase>) -> String {
     format!("{fit:?} {ends:?} {ids:?} {writes:?} {faults:?}")
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[tokio::test]
 async fn the_short_wal_shows_the_same_as_the_whole_one_whatever_is_corrupt() {
     for version in versions() {

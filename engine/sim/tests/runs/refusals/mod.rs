@@ -53,7 +53,7 @@ fn failed_cases(cases: &[RefusalCase], is_expected: impl Fn(&ExecOutput) -> bool
 }
 
 /// In any state: a run that isn't refused finishes, and one that is refused has changed nothing.
-#[runbook_test::needs(time, full_run)]
+#[runbook_test::needs(time)]
 #[test]
 fn a_run_either_finishes_or_changes_nothing() {
     let mut failed = String::new();
