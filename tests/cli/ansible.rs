@@ -348,7 +348,7 @@ pub fn install_ansible() -> String {
     directory.trim().to_owned()
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(same_rule_as = "listings_and_errors_hide_secrets"))]
 #[test]
 fn asks_ansible_about_plugins() {
     let sandbox = repository("");

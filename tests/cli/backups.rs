@@ -110,7 +110,12 @@ fn restores_the_latest_backup() {
     assert_eq!(value(&cluster, "key"), "lost, too");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "recovers_a_restored_cluster, a_held_snapshot_is_encrypted_and_moved_by_the_next_backup"
+    )
+)]
 #[test]
 fn recovers_the_majority_without_naming_a_file() {
     let cluster = cluster("");

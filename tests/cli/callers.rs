@@ -14,7 +14,7 @@ fn example(index: usize) -> String {
     code.replace("set-quota.etcdrb -i prod.inv", "own.etcdrb -i web.inv")
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(only_checks = "the example playbook for Ansible"))]
 #[test]
 fn the_playbook_reports_changes_also_in_check_mode() {
     let lines = r#"step "Make" on web { directory "{dir}/{host.name}" }"#;

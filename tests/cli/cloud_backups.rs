@@ -65,7 +65,12 @@ fn round_trip(scheme: &str, environment: &[(&str, &str)], megabytes: usize) -> L
     cluster
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "uses_a_bucket_and_notices_refusals, a_bucket_prunes_only_what_is_old, a_failed_upload_leaves_no_backup"
+    )
+)]
 #[test]
 fn azure_with_azurite() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/lab/azure-server");
@@ -90,7 +95,12 @@ fn azure_with_azurite() {
 
 /// The client uses Google's XML API, which fake-gcs-server only has for reading. That API is
 /// modeled on S3, except for conditional writes, and for logins, which aren't tested here.
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "uses_a_bucket_and_notices_refusals, a_bucket_prunes_only_what_is_old, a_bucket_overwrites_no_backup"
+    )
+)]
 #[test]
 fn google_with_a_public_bucket_of_an_s3_server() {
     let server = S3Server::start(&["lab"]);

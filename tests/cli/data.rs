@@ -149,7 +149,7 @@ fn a_refusal_after_the_stop_starts_the_members_again() {
     assert_eq!(count(&cluster, "new"), 3);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn repair_counts_the_data_that_a_failed_run_has_moved_away() {
     let cluster = deployed(1, "");
@@ -205,10 +205,9 @@ fn prune_keeps_the_last_backup_before_a_loss() {
     assert!(forced.contains("1 kept, removed 1"), "{forced}");
 }
 
-#[runbook_test::needs(server, full_run)]
-#[test]
-fn a_person_chooses_between_an_emptied_majority_and_the_old_data() {
-    for (choice, old, new) in [(0, 0, 12), (1, 3, 0)] {
+/// Each case has the number of a choice, and how many old and new keys it leaves.
+fn check_choices(cases: &[(usize, usize, usize)]) {
+    for &(choice, old, new) in cases {
         let cluster = deployed(3, "");
         put(&cluster, "old", 3);
         cluster.etcdctl(&["defrag", "--cluster"]);
@@ -240,6 +239,18 @@ fn a_person_chooses_between_an_emptied_majority_and_the_old_data() {
         assert_eq!((count(&cluster, "old"), count(&cluster, "new")), (old, new));
         assert_eq!(cluster.voters().len(), 3);
     }
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_person_can_choose_the_old_data() {
+    check_choices(&[(1, 3, 0)]);
+}
+
+#[runbook_test::needs(server, full_run(same_rule_as = "a_person_can_choose_the_old_data"))]
+#[test]
+fn a_person_chooses_between_an_emptied_majority_and_the_old_data() {
+    check_choices(&[(0, 0, 12), (1, 3, 0)]);
 }
 
 /// Three incidents, each on the cluster that the one before has left.
@@ -278,7 +289,11 @@ fn replays_the_log_onto_any_database_of_its_history() {
     replays_the_log("3.7.4");
 }
 
-#[runbook_test::needs(server, etcd_3_4, full_run)]
+#[runbook_test::needs(
+    server,
+    etcd_3_4,
+    full_run(same_rule_as = "replays_the_log_onto_any_database_of_its_history")
+)]
 #[test]
 fn replays_the_logs_of_older_versions() {
     ["3.4.23", "3.5.36", "3.6.17"].into_iter().for_each(replays_the_log);

@@ -25,15 +25,14 @@ fn after_mounts(cluster: &LocalCluster, script: &str, words: &[&str]) -> Command
     }
 }
 
-#[runbook_test::needs(server, full_run)]
-#[test]
-fn a_backup_needs_its_share_and_retire_needs_room() {
+/// Tries a store on the share, and these files.
+fn check_share(files: &[&str]) {
     let cluster = LocalCluster::new(1, 1);
     let listed = "mkdir -p share; echo files:/export $PWD/share nfs nofail 0 0 >fstab; mount --bind fstab /etc/fstab";
     let full = format!("{listed}; mount -t tmpfs -o size=4k none share");
     let mounted = format!("{listed}; mount -t tmpfs none share");
     let store = format!("backup_store={}/share", cluster.sandbox.path().display());
-    for place in ["to=share/new/a.db", "to=share/a.db", &store] {
+    for place in [files, &[store.as_str()]].concat() {
         let run = |name, script| {
             after_mounts(&cluster, script, &["exec", name, "-i", "1.inv", "--yes", "-e", place])
         };
@@ -63,6 +62,18 @@ fn a_backup_needs_its_share_and_retire_needs_room() {
     let words = ["exec", "own.etcdrb", "-i", "1.inv", "--yes", "-e", "to=share/new/a.db"];
     after_mounts(&cluster, listed, &words).assert_stderr(2, &["nothing is mounted there"]);
     assert!(!cluster.sandbox.path().join("share/new").exists());
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_store_needs_its_share_and_room() {
+    check_share(&[]);
+}
+
+#[runbook_test::needs(server, full_run(same_rule_as = "a_store_needs_its_share_and_room"))]
+#[test]
+fn a_backup_needs_its_share_and_retire_needs_room() {
+    check_share(&["to=share/new/a.db", "to=share/a.db"]);
 }
 
 #[test]

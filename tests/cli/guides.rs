@@ -149,7 +149,7 @@ fn every_guide_with_commands_is_followed() {
     }
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(same_rule_as = "writes_only_what_it_was_asked_to"))]
 #[test]
 fn deleted_keys() {
     let cluster = deployed("");
@@ -185,7 +185,7 @@ fn install_write_and_test() {
     });
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the commands in the guides"))]
 #[test]
 fn deploy_and_adopt() {
     let cluster = LocalCluster::prepare(3, "");
@@ -212,7 +212,7 @@ fn deploy_and_adopt() {
     });
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the commands in the guides"))]
 #[test]
 fn back_up_rehearse_and_restore() {
     let cluster = deployed("backup_keep=all 24h, daily 14d\n");
@@ -260,7 +260,7 @@ fn protect_backups() {
     succeeds(sandbox, "runbook snapshot verify backup.db");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the commands in the guides"))]
 #[test]
 fn maintain_monitor_and_certificates() {
     let cluster = with_backup_file();
@@ -286,7 +286,7 @@ fn maintain_monitor_and_certificates() {
     });
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the commands in the guides"))]
 #[test]
 fn members() {
     let cluster = deployed("");
@@ -310,7 +310,7 @@ fn members() {
     follow("members", &cluster.sandbox, |_| {});
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the commands in the guides"))]
 #[test]
 fn teams() {
     let cluster = with_backup_file();
@@ -328,7 +328,7 @@ fn teams() {
     });
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the commands in the guides"))]
 #[test]
 fn troubleshoot() {
     let cluster = with_backup_file();
@@ -357,7 +357,12 @@ fn troubleshoot() {
     });
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "following_the_diagnosis_heals_every_cluster_and_loses_no_write, recovers_a_restored_cluster"
+    )
+)]
 #[test]
 fn cluster_down() {
     let cluster = deployed("");
@@ -394,7 +399,7 @@ fn everything_is_gone() {
     assert!(cluster.etcdctl(&["get", "precious"]).contains("kept"));
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the commands in the guides"))]
 #[test]
 fn review_upgrade_and_downgrade() {
     let variables = "etcd_install=archive\netcd_archive=archives\n";
@@ -431,7 +436,7 @@ fn review_upgrade_and_downgrade() {
     follow("upgrade", sandbox, |_| {});
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the commands in the guides"))]
 #[test]
 fn fleet() {
     let variables = "etcd_install=archive\netcd_archive=../archives\nbackup_keep=all 24h\n";
@@ -454,7 +459,7 @@ fn fleet() {
     assert_eq!(fleet.all(&["status"]).stdout.matches(" 3.6.17 ").count(), 2);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the commands in the guides"))]
 #[test]
 fn configure() {
     let cluster = deployed("etcd_scheme=http\n");

@@ -82,7 +82,10 @@ fn write_inventory(cluster: &LocalCluster, name: &str, variables: &str) {
     cluster.sandbox.write(name, text.as_bytes());
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(same_rule_as = "replaces_expired_certificates_in_parallel, fidelity::archive-3.7")
+)]
 #[test]
 fn renews_expired_certificates() {
     let cluster = LocalCluster::new(3, 3);
@@ -163,7 +166,12 @@ fn restores_a_copied_database_with_an_override() {
     assert_eq!(value, "kept\n");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "every_flag_in_an_environment_file_is_kept_or_refused, settings_added_to_our_own_file_are_not_dropped_for_those_of_the_inventory"
+    )
+)]
 #[test]
 fn keeps_settings_of_other_tools() {
     let cluster = LocalCluster::new(3, 3);

@@ -193,7 +193,7 @@ fn restores_only_what_was_signed() {
     assert!(!list().contains("it's missing"));
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn asks_once_for_each_passphrase_that_is_needed() {
     let cluster = LocalCluster::new(3, 1);

@@ -68,7 +68,12 @@ fn writes_only_what_it_was_asked_to() {
     );
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "ends_as_planned_or_as_before_and_keeps_every_write_of_a_client, an_undo_needs_no_source_survives_prune_and_spares_keys_that_were_created_again"
+    )
+)]
 #[test]
 fn a_rollback_keeps_what_clients_wrote_after_the_run() {
     let cluster = plain_member("");
@@ -92,7 +97,7 @@ fn a_rollback_keeps_what_clients_wrote_after_the_run() {
     assert_eq!(keys(&cluster), expected);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_compaction_after_the_plan_fails_the_run_and_changes_nothing() {
     let cluster = plain_member("");
@@ -115,7 +120,7 @@ fn a_compaction_after_the_plan_fails_the_run_and_changes_nothing() {
     assert_eq!(keys(&cluster), state);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn refuses_what_it_cannot_restore() {
     let cluster = plain_member("etcd_quota_bytes=3MiB\n");
@@ -149,7 +154,7 @@ fn refuses_what_it_cannot_restore() {
     kms.assert_stderr(10, &["the kms provider `vault`", "only an API server can read it"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn restores_the_cluster_to_a_revision_of_a_backup() {
     // An inventory's variable of this name is about something else.
@@ -180,16 +185,14 @@ fn restores_the_cluster_to_a_revision_of_a_backup() {
     assert_eq!(keys(&cluster), expected);
 }
 
-#[runbook_test::needs(server, full_run)]
-#[test]
-fn a_safety_backup_is_never_the_default_source() {
+fn check_default_source(runbooks: &[&str]) {
     let cluster = plain_member("backup_keep=daily 14d\n");
     let sandbox = &cluster.sandbox;
     let text = stdout(sandbox, "view restore-keys").replace("runbook restore-keys", "runbook own");
     sandbox.write("own.etcdrb", text.as_bytes());
     put(&cluster, "/app/a", "good");
     stdout(sandbox, "exec backup -i 1.inv --yes -q");
-    for runbook in ["restore-keys", "own.etcdrb"] {
+    for runbook in runbooks {
         etcdctl(&cluster, &["del", "/app/a"], b"");
         put(&cluster, "/app/junk", "x");
         stdout(sandbox, &format!("exec {runbook} -i 1.inv --yes -e prefix=/app/"));
@@ -199,9 +202,21 @@ fn a_safety_backup_is_never_the_default_source() {
     }
 }
 
+#[runbook_test::needs(server)]
+#[test]
+fn a_users_safety_backup_is_not_the_source() {
+    check_default_source(&["own.etcdrb"]);
+}
+
+#[runbook_test::needs(server, full_run(same_rule_as = "a_users_safety_backup_is_not_the_source"))]
+#[test]
+fn a_safety_backup_is_never_the_default_source() {
+    check_default_source(&["restore-keys", "own.etcdrb"]);
+}
+
 const EXACTLY: &str = "-e prefix=/app/ -e snapshot=good.db -e changed=overwrite -e extra=delete";
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn an_undo_needs_no_source_survives_prune_and_spares_keys_that_were_created_again() {
     let cluster = plain_member("backup_keep=daily 1d\n");
@@ -229,7 +244,7 @@ fn key_run(cluster: &LocalCluster) -> String {
     id.unwrap().to_owned()
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn an_undo_is_refused_until_it_fits_into_the_quota() {
     let cluster = plain_member("etcd_quota_bytes=16MiB\n");
@@ -256,7 +271,7 @@ fn an_undo_is_refused_until_it_fits_into_the_quota() {
     assert_eq!(etcdctl(&cluster, &["alarm", "list"], b""), "");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn saved_plans_and_resumed_runs_lose_only_what_the_plan_showed() {
     let cluster = plain_member("");

@@ -1,5 +1,8 @@
-//! Backups on a real S3 server.
+//! Backups on a real S3 server, and in the gate on a fake one.
 
+#[allow(dead_code, reason = "the tests of `runbook-backups` use the rest")]
+#[path = "../support/fake_s3.rs"]
+mod fake_s3;
 mod logins;
 mod production;
 mod strict_proxy;
@@ -23,7 +26,7 @@ fn cluster(server: &S3Server) -> LocalCluster {
     cluster
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(same_rule_as = "uses_a_bucket_and_notices_refusals"))]
 #[test]
 fn restores_from_a_bucket() {
     let server = S3Server::start(&["lab"]);
@@ -73,7 +76,12 @@ fn restores_from_a_bucket() {
     nothing.assert_stderr(10, &["cannot read `s3://lab/nothing.db`"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "a_failed_upload_leaves_no_backup, uses_a_bucket_and_notices_refusals"
+    )
+)]
 #[test]
 fn explains_what_is_wrong_with_a_bucket() {
     let server = S3Server::start(&["lab"]);
@@ -116,7 +124,7 @@ fn explains_what_is_wrong_with_a_bucket() {
     assert!(!server.bucket("lab").join("etcd").exists());
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "when the instance's role is requested"))]
 #[test]
 fn asks_for_the_role_of_the_instance_unless_that_is_disabled() {
     let sandbox = Sandbox::new();
@@ -137,7 +145,10 @@ fn asks_for_the_role_of_the_instance_unless_that_is_disabled() {
     }
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(same_rule_as = "refuses_a_server_with_an_unknown_certificate")
+)]
 #[test]
 fn checks_the_certificate_of_the_server() {
     let mut server = S3Server::start(&["lab"]);
@@ -158,7 +169,10 @@ fn checks_the_certificate_of_the_server() {
     cluster.succeeds(&["backups", "verify", "-i", "1.inv"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(same_rule_as = "a_failed_upload_leaves_no_backup, a_bucket_prunes_only_what_is_old")
+)]
 #[test]
 fn lists_only_complete_backups_if_an_upload_stalls_or_runbook_is_killed() {
     let server = S3Server::start(&["lab"]);

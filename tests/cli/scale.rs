@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::local_cluster::LocalCluster;
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(same_rule_as = "operations::growing-3.7"))]
 #[test]
 fn grows_to_five_members_and_shrinks_to_three() {
     let cluster = LocalCluster::new(5, 3);
@@ -93,7 +93,10 @@ fn refuses_invalid_changes() {
     assert!(flat.contains(even), "{}", plan.stdout);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(same_rule_as = "refuses_bad_states_before_any_change, operations::growing-3.7")
+)]
 #[test]
 fn requires_a_healthy_cluster() {
     let cluster = LocalCluster::new(6, 3);
@@ -127,7 +130,12 @@ fn requires_a_healthy_cluster() {
     assert_eq!(cluster.voters(), ["etcd1", "etcd2"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "removes_a_new_member_if_it_fails_to_start, deploy_leads_to_scale_up_which_copies_the_binaries"
+    )
+)]
 #[test]
 fn rolls_back_to_a_single_member() {
     let cluster = LocalCluster::new(3, 1);
@@ -165,7 +173,24 @@ fn a_declared_learner_is_not_deployed_as_a_voter() {
     assert!(!sandbox.path().join("e1").exists());
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
+#[test]
+fn a_declared_learner_gets_no_vote() {
+    let cluster = LocalCluster::new(3, 1);
+    for name in ["2.inv", "3.inv"] {
+        let text = fs::read_to_string(cluster.sandbox.path().join(name)).unwrap();
+        cluster.sandbox.write(name, text.replace("etcd2 ", "etcd2 etcd_learner=true ").as_bytes());
+    }
+    cluster.succeeds(&["exec", "scale-up", "-i", "2.inv", "--yes"]);
+    cluster.succeeds(&["repair", "-i", "2.inv", "--yes"]);
+    assert_eq!(cluster.voters(), ["etcd1"]);
+    assert!(cluster.etcdctl(&["member", "list"]).contains(", started, etcd2, "));
+
+    let up = ["exec", "scale-up", "-i", "3.inv", "--yes"];
+    cluster.assert_refuses(10, &up, &["has to join as a learner"]);
+}
+
+#[runbook_test::needs(server, full_run(same_rule_as = "a_declared_learner_gets_no_vote"))]
 #[test]
 fn a_declared_learner_joins_and_stays_one() {
     let cluster = LocalCluster::new(5, 3);

@@ -42,20 +42,30 @@ fn assert_serves(cluster: &LocalCluster, voters: usize, options: &[&str]) {
     assert_eq!(ask(["member", "list"]).matches(", false").count(), voters);
 }
 
-#[runbook_test::needs(server, full_run)]
-#[test]
-fn recovers_the_majority_of_a_restored_cluster_twice() {
+fn recover_after_a_restore(losses: &[[usize; 2]]) {
     let cluster = deploy("3.6.17", 3);
     let sandbox = &cluster.sandbox;
     stdout(sandbox, "exec backup -i 3.inv --yes -q");
     stdout(sandbox, "exec restore -i 3.inv --yes -q --override restore-over-live --reason test");
-    for lost in [[2, 3], [1, 2]] {
+    for &lost in losses {
         for n in lost {
             lose_data(&cluster, n);
         }
         stdout(sandbox, "exec recover-majority -i 3.inv --yes -q");
         assert_serves(&cluster, 3, &[]);
     }
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn recovers_a_restored_cluster() {
+    recover_after_a_restore(&[[2, 3]]);
+}
+
+#[runbook_test::needs(server, full_run(same_rule_as = "recovers_a_restored_cluster"))]
+#[test]
+fn recovers_the_majority_of_a_restored_cluster_twice() {
+    recover_after_a_restore(&[[2, 3], [1, 2]]);
 }
 
 /// One voter and one learner. `login.inv` has both, and the password.
@@ -81,7 +91,10 @@ fn learner_with_password() -> LocalCluster {
     cluster
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(same_rule_as = "starts_the_voter_that_a_learner_needs_for_its_login")
+)]
 #[test]
 fn finishes_the_join_of_a_learner_with_a_password() {
     let cluster = learner_with_password();
@@ -95,7 +108,7 @@ fn finishes_the_join_of_a_learner_with_a_password() {
     assert_serves(&cluster, 2, &["--user=root:secret"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn starts_the_voter_that_a_learner_needs_for_its_login() {
     let cluster = learner_with_password();
@@ -104,10 +117,8 @@ fn starts_the_voter_that_a_learner_needs_for_its_login() {
     assert_serves(&cluster, 2, &["--user=root:secret"]);
 }
 
-#[runbook_test::needs(server, etcd_3_4, full_run)]
-#[test]
-fn survives_a_kill_after_the_rollback_of_a_scale_up() {
-    for version in ["3.4.23", "3.5.36", "3.6.17", "3.7.4"] {
+fn kill_after_a_rollback(versions: &[&str]) {
+    for &version in versions {
         let cluster = deploy(version, 1);
         stdout(&cluster.sandbox, "exec scale-up -i 2.inv --yes -q");
         run(&cluster.sandbox, "rollback last -i 2.inv --yes -q");
@@ -116,4 +127,20 @@ fn survives_a_kill_after_the_rollback_of_a_scale_up() {
         start(&cluster, 1);
         assert_serves(&cluster, 1, &[]);
     }
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn survives_a_kill_after_a_rollback() {
+    kill_after_a_rollback(&["3.6.17"]);
+}
+
+#[runbook_test::needs(
+    server,
+    etcd_3_4,
+    full_run(same_rule_as = "survives_a_kill_after_a_rollback")
+)]
+#[test]
+fn survives_a_kill_after_the_rollback_of_a_scale_up() {
+    kill_after_a_rollback(&["3.4.23", "3.5.36", "3.6.17", "3.7.4"]);
 }

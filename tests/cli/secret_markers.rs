@@ -147,7 +147,7 @@ fn each_source_stays_hidden() {
     check_round(0);
 }
 
-#[runbook_test::needs(time, full_run)]
+#[runbook_test::needs(time, full_run(same_rule_as = "each_source_stays_hidden"))]
 #[test]
 fn each_source_stays_hidden_in_each_flow() {
     (1..FLOWS.len()).for_each(check_round);

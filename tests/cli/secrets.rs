@@ -105,7 +105,7 @@ fn only_the_last_change_can_be_rolled_back() {
     roll_back(&runs[1]).assert_stderr(9, &["no longer has a copy"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
 #[test]
 fn a_borrowed_ca_key_is_never_written_and_its_successor_stays() {
     let cluster = crate::local_cluster::LocalCluster::new(3, 1);

@@ -222,12 +222,12 @@ fn the_simulated_control_node_has_the_inventorys_archives() {
 
 /// One test per runbook, so that they run in parallel.
 macro_rules! simulate_shipped {
-    ($($test:ident: $name:literal $(needs $more:ident)?,)*) => {
+    ($($test:ident: $name:literal $(needs $more:ident $reason:tt)?,)*) => {
         mod shipped_runbooks_break_no_rule {
-            $(#[runbook_test::needs(time $(, $more)?)]
+            $(#[runbook_test::needs(time $(, $more $reason)?)]
             #[test]
             fn $test() {
-                super::assert_breaks_no_rule($name);
+                super::assert_breaks_no_rule($name, 200);
             })*
         }
         const SIMULATED: &[&str] = &[$($name),*];
@@ -235,32 +235,49 @@ macro_rules! simulate_shipped {
 }
 
 simulate_shipped! {
-    backup: "backup.etcdrb" needs full_run,
-    configure: "configure.etcdrb" needs full_run,
-    convert: "convert.etcdrb" needs full_run,
-    deploy: "deploy.etcdrb" needs full_run,
-    downgrade: "downgrade.etcdrb" needs full_run,
-    enable_auth: "enable-auth.etcdrb" needs full_run,
-    enable_tls: "enable-tls.etcdrb" needs full_run,
-    maintain: "maintain.etcdrb" needs full_run,
-    member_update: "member-update.etcdrb" needs full_run,
-    move_data: "move-data.etcdrb" needs full_run,
-    preflight: "preflight.etcdrb" needs full_run,
-    recover_corrupt: "recover-corrupt.etcdrb" needs full_run,
-    recover_majority: "recover-majority.etcdrb" needs full_run,
-    recover_nospace: "recover-nospace.etcdrb" needs full_run,
+    backup: "backup.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    configure: "configure.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    convert: "convert.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    deploy: "deploy.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    downgrade: "downgrade.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    enable_auth: "enable-auth.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    enable_tls: "enable-tls.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    maintain: "maintain.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    member_update: "member-update.etcdrb"
+        needs full_run(same_rule_as = "finds_peers_that_others_cannot_reach_yet"),
+    move_data: "move-data.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    preflight: "preflight.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    recover_corrupt: "recover-corrupt.etcdrb"
+        needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    recover_majority: "recover-majority.etcdrb"
+        needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    recover_nospace: "recover-nospace.etcdrb"
+        needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
     replace: "replace.etcdrb",
-    restore_keys: "restore-keys.etcdrb" needs full_run,
+    restore_keys: "restore-keys.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
     restore: "restore.etcdrb",
-    retire: "retire.etcdrb" needs full_run,
-    rolling_restart: "rolling-restart.etcdrb" needs full_run,
-    rotate_ca: "rotate-ca.etcdrb" needs full_run,
-    rotate_certs: "rotate-certs.etcdrb" needs full_run,
-    scale_down: "scale-down.etcdrb" needs full_run,
-    scale_up: "scale-up.etcdrb" needs full_run,
-    set_quota: "set-quota.etcdrb" needs full_run,
-    start: "start.etcdrb" needs full_run,
+    retire: "retire.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    rolling_restart: "rolling-restart.etcdrb"
+        needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    rotate_ca: "rotate-ca.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    rotate_certs: "rotate-certs.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    scale_down: "scale-down.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    scale_up: "scale-up.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    set_quota: "set-quota.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
+    start: "start.etcdrb" needs full_run(same_rule_as = "a_few_faults_break_no_rule"),
     upgrade: "upgrade.etcdrb",
+}
+
+#[runbook_test::needs(time)]
+#[test]
+fn a_few_faults_break_no_rule() {
+    // Other tests of the gate give these more faults.
+    let elsewhere = ["member-update.etcdrb", "replace.etcdrb", "restore.etcdrb", "upgrade.etcdrb"];
+    for &name in SIMULATED {
+        if !elsewhere.contains(&name) {
+            assert_breaks_no_rule(name, 12);
+        }
+    }
 }
 
 #[test]
@@ -269,16 +286,20 @@ fn simulates_every_shipped_runbook() {
 }
 
 #[track_caller]
-fn assert_breaks_no_rule(name: &str) {
+fn assert_breaks_no_rule(name: &str, schedules: u64) {
+    let faults = schedules.to_string();
     let row = ARGUMENTS.iter().find(|(runbook, _)| *runbook == name);
     for more in row.map_or(&[&[] as &[&str]] as &[_], |(_, rows)| rows) {
         let sandbox = sandbox();
-        let output =
-            simulate(&sandbox, name, &[&["--faults", "200", "--seed", "20"], *more].concat());
+        let output = simulate(
+            &sandbox,
+            name,
+            &[&["--faults", faults.as_str(), "--seed", "20"], *more].concat(),
+        );
         let report = report(&output);
         assert_eq!(output.code, 0, "{report:#}");
         assert_eq!(report["broken"], 0);
-        assert_eq!(report["schedules"], 200);
+        assert_eq!(report["schedules"], schedules);
         let starts = report["starts"].as_array().unwrap();
         assert!(!starts.is_empty());
         for start in starts {
@@ -338,7 +359,7 @@ fn refuses_a_restore_that_can_be_rolled_back_after_the_start() {
 }
 
 /// After the point of no return, not even `runbook rollback` undoes anything.
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(same_rule_as = "undoes_nothing_after_an_irreversible_step"))]
 #[test]
 fn restore_that_only_pauses_breaks_no_rule() {
     let sandbox = sandbox();
@@ -349,7 +370,7 @@ fn restore_that_only_pauses_breaks_no_rule() {
     assert_eq!(output.code, 0, "{report:#}");
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(same_rule_as = "finds_runs_that_never_finish"))]
 #[test]
 fn finds_a_restore_that_never_ends() {
     let findings = findings(
@@ -393,7 +414,9 @@ const RESTART: &[(&str, &str)] = &[
     ),
 ];
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(
+    same_rule_as = "a_run_is_responsible_for_faults_that_it_could_see"
+))]
 #[test]
 fn finds_a_loss_of_quorum_when_the_guard_is_overridden() {
     let sandbox = sandbox();

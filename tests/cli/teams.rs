@@ -146,9 +146,7 @@ fn neither_ansible_nor_git_sees_keys_and_backups() {
     assert_eq!(String::from_utf8(untracked).unwrap(), "?? prod/hosts.ini\n?? staging/hosts.ini\n");
 }
 
-#[runbook_test::needs(server, full_run)]
-#[test]
-fn a_lost_ca_is_replaced() {
+fn replace_lost_ca(losses: &[&str]) {
     let cluster = LocalCluster::new(3, 3);
     let dir = cluster.sandbox.path();
     let own = format!(
@@ -157,8 +155,7 @@ fn a_lost_ca_is_replaced() {
     );
     cluster.sandbox.write("own.inv", own.as_bytes());
     let trusted = || fs::read_to_string(dir.join("e1/pki/ca.crt")).unwrap();
-    // First only its key, then the whole directory.
-    for lost in ["pki/ca.key", "pki"] {
+    for &lost in losses {
         let before = trusted();
         fs::rename(dir.join(lost), dir.join(lost.replace("pki", "lost").replace('/', "-")))
             .unwrap();
@@ -170,6 +167,19 @@ fn a_lost_ca_is_replaced() {
         assert!(!trusted().contains(&before), "{lost}");
         cluster.etcdctl(&["put", "key", lost]);
     }
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_lost_pki_directory_is_replaced() {
+    replace_lost_ca(&["pki"]);
+}
+
+#[runbook_test::needs(server, full_run(same_rule_as = "a_lost_pki_directory_is_replaced"))]
+#[test]
+fn a_lost_ca_is_replaced() {
+    // First only its key, then the whole directory.
+    replace_lost_ca(&["pki/ca.key", "pki"]);
 }
 
 #[runbook_test::needs(server)]

@@ -108,7 +108,7 @@ fn the_readme_has_the_inventory_of_the_guide_to_deploying() {
     assert_eq!(first_block("README.md", "ini"), first_block("docs/guides/deploy.md", "ini"));
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the commands in the README"))]
 #[test]
 fn the_commands_of_the_readme_work() {
     let cluster = LocalCluster::prepare(4, "");

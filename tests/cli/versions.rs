@@ -161,7 +161,13 @@ test "a failed downgrade is canceled" {
 const FROM_DIRECTORY: &str = "etcd_install=archive\netcd_archive=archives\n\
     etcd_extra={\"ETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME\": \"4h\"}\n";
 
-#[runbook_test::needs(server, etcd_3_4, full_run)]
+#[runbook_test::needs(
+    server,
+    etcd_3_4,
+    full_run(
+        same_rule_as = "the_check_for_v2_data_gets_the_log_and_a_tool_that_has_it, simulated_clusters_go_up_or_get_their_version_back"
+    )
+)]
 #[test]
 fn upgrades_through_three_minor_versions_lose_no_write() {
     let oldest = archive("3.4.23");
@@ -250,32 +256,47 @@ fn own_etcdctl(cluster: &LocalCluster, api: &str, words: &[&str]) {
     assert!(out.status.success(), "{words:?}: {out:?}");
 }
 
-#[runbook_test::needs(server, full_run)]
-#[test]
-fn upgrades_that_would_do_damage_are_refused() {
-    for state in BAD_STATES {
-        let name = archive(state.version);
-        let name = name.file_name().unwrap().to_str().unwrap();
-        let only = format!("etcd_install=archive\netcd_archive=archives/{name}\n");
-        let api = if state.version < "3.6" { V2_API } else { "" };
-        let cluster = LocalCluster::prepare(3, &(only + api));
-        let archives = cluster.sandbox.path().join("archives");
-        fill(&archives, &["3.5.36", "3.6.17", "3.7.4"]);
-        cluster.succeeds(&["exec", "deploy", "-i", "3.inv", "--yes"]);
-        let (api, words) = state.cause;
-        own_etcdctl(&cluster, api, words);
-        for (variables, to, code, messages) in state.refused {
-            let variables = format!("etcd_install=archive\netcd_archive=archives\n{variables}");
-            cluster.write_inventory("3.inv", &[1, 2, 3], &variables);
-            let version = format!("version={to}");
-            let backup = format!("to={to}.db");
-            let up = ["exec", "upgrade", "-i", "3.inv", "--yes", "-e", &version];
-            cluster.assert_refuses(*code, &[&up[..], &["-e", &backup]].concat(), messages);
-        }
+fn assert_refuses_upgrades(state: &BadState) {
+    let name = archive(state.version);
+    let name = name.file_name().unwrap().to_str().unwrap();
+    let only = format!("etcd_install=archive\netcd_archive=archives/{name}\n");
+    let api = if state.version < "3.6" { V2_API } else { "" };
+    let cluster = LocalCluster::prepare(3, &(only + api));
+    let archives = cluster.sandbox.path().join("archives");
+    fill(&archives, &["3.5.36", "3.6.17", "3.7.4"]);
+    cluster.succeeds(&["exec", "deploy", "-i", "3.inv", "--yes"]);
+    let (api, words) = state.cause;
+    own_etcdctl(&cluster, api, words);
+    for (variables, to, code, messages) in state.refused {
+        let variables = format!("etcd_install=archive\netcd_archive=archives\n{variables}");
+        cluster.write_inventory("3.inv", &[1, 2, 3], &variables);
+        let version = format!("version={to}");
+        let backup = format!("to={to}.db");
+        let up = ["exec", "upgrade", "-i", "3.inv", "--yes", "-e", &version];
+        cluster.assert_refuses(*code, &[&up[..], &["-e", &backup]].concat(), messages);
     }
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
+#[test]
+fn v2_data_stops_an_upgrade() {
+    let [with_v2_data, _] = BAD_STATES;
+    let refused = &with_v2_data.refused[4..];
+    assert_refuses_upgrades(&BadState { refused, ..with_v2_data });
+}
+
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "v2_data_stops_an_upgrade, versions_that_damage_data_are_refused_with_a_better_one, next_minor_version_waits_for_the_last_upgrade_or_downgrade"
+    )
+)]
+#[test]
+fn upgrades_that_would_do_damage_are_refused() {
+    BAD_STATES.iter().for_each(assert_refuses_upgrades);
+}
+
+#[runbook_test::needs(server)]
 #[test]
 fn the_check_for_v2_data_gets_the_log_and_a_tool_that_has_it() {
     let variables = "etcd_install=archive\netcd_archive=archives\n";
@@ -300,11 +321,19 @@ fn the_check_for_v2_data_gets_the_log_and_a_tool_that_has_it() {
     cluster.assert_refuses(10, &up, &["is version 3.6.17", "3.5.32"]);
     fs::rename(&kept, &tool).unwrap();
 
+    // This is the gate's only upgrade of real members.
+    let writer = Writer::start(&cluster);
     cluster.succeeds(&up);
+    writer.finish();
     assert_eq!(running_versions(&cluster), ["3.6.17"; 3]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "a_few_faults_break_no_rule, simulated_clusters_go_down_or_stay, prepares_and_cancels_a_downgrade"
+    )
+)]
 #[test]
 fn downgrades_through_two_minor_versions_lose_no_write() {
     let cluster = LocalCluster::prepare(3, FROM_DIRECTORY);

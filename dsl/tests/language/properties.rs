@@ -180,7 +180,7 @@ proptest! {
     }
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(only_checks = "the parser's limits on nesting"))]
 #[test]
 fn handles_deep_nesting() {
     for bomb in [

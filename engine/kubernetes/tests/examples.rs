@@ -37,7 +37,7 @@ fn check(path: &Path) {
 }
 
 /// Needs Go, which downloads the modules.
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "how Kubernetes objects are decoded"))]
 #[test]
 fn every_example_of_every_release_decodes_to_its_json() {
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/make-table");

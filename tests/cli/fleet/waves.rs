@@ -84,7 +84,12 @@ fn continues_from_any_machine() {
     assert_eq!(fleet.marks(), "abc");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(
+        same_rule_as = "a_few_hundred_rollouts_keep_the_rules, only_one_of_two_machines_can_run_the_same_plan"
+    )
+)]
 #[test]
 fn two_operators_change_each_cluster_once() {
     let fleet = LocalFleet::planned(&["a", "b", "c"], &[]);
@@ -97,7 +102,7 @@ fn two_operators_change_each_cluster_once() {
     assert_eq!(fleet.marks(), "abc");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the pace of a rollout"))]
 #[test]
 fn a_wave_must_stay_healthy_while_it_bakes() {
     let fleet = LocalFleet::planned(&["a", "b"], &["--bake", "1h"]);
@@ -116,7 +121,7 @@ fn a_wave_must_stay_healthy_while_it_bakes() {
     assert_eq!((output.code, fleet.marks().as_str()), (11, "a"));
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(same_rule_as = "a_few_hundred_rollouts_keep_the_rules"))]
 #[test]
 fn the_next_cluster_replaces_a_skipped_canary() {
     let check = "echo \"$RUNBOOK_CLUSTER is slow\"; test -e \"$RUNBOOK_INVENTORY\" && test -e good";
@@ -131,7 +136,10 @@ fn the_next_cluster_replaces_a_skipped_canary() {
     assert_eq!(fleet.marks(), "bc");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(only_checks = "the options and the review of a fleet's plan")
+)]
 #[test]
 fn refuses_what_was_not_reviewed() {
     let fleet = LocalFleet::planned(&["a", "b"], &[]);
@@ -165,7 +173,7 @@ fn refuses_what_was_not_reviewed() {
     assert_eq!(fleet.marks(), "aa");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the display of a rollout, and Ctrl-C"))]
 #[test]
 fn shows_waves_live_and_stops_at_ctrl_c() {
     let fleet = LocalFleet::planned(&["a", "b"], &[]);
@@ -183,7 +191,10 @@ fn shows_waves_live_and_stops_at_ctrl_c() {
     assert_eq!(fleet.marks(), "ab");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(same_rule_as = "a_few_hundred_rollouts_keep_the_rules, continues_from_any_machine")
+)]
 #[test]
 fn takes_over_from_a_process_that_was_killed() {
     let fleet = LocalFleet::planned(&["a", "b"], &[]);
@@ -201,7 +212,7 @@ fn takes_over_from_a_process_that_was_killed() {
     assert_eq!(fleet.marks(), "ab");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "that a rollout notices a reverted setting"))]
 #[test]
 fn stops_while_the_canary_lacks_its_change() {
     let fleet = LocalFleet::with_size(&["a", "b"], 3, "");
@@ -225,7 +236,10 @@ fn stops_while_the_canary_lacks_its_change() {
     assert!(settings(4).contains("4000000000"));
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(same_rule_as = "notices_each_change_of_users_that_was_taken_back")
+)]
 #[test]
 fn stops_after_the_canary_has_turned_authentication_off() {
     let fleet = LocalFleet::new(&["a", "b"], "");
@@ -245,7 +259,7 @@ fn stops_after_the_canary_has_turned_authentication_off() {
     assert!(!row(&output, &fleet.names[1]).contains("done"));
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "that a rollout notices a downgraded canary"))]
 #[test]
 fn stops_after_the_canary_was_downgraded() {
     let archives = tempfile::tempdir().unwrap();
@@ -267,7 +281,7 @@ fn stops_after_the_canary_was_downgraded() {
     assert!(row(&fleet.all(&["status"]), &fleet.names[1]).contains("3.5.16"));
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(same_rule_as = "a_later_change_stops_resume_and_rollback"))]
 #[test]
 fn does_not_continue_an_overtaken_run() {
     let fleet = LocalFleet::planned(&["a", "b"], &[]);
@@ -300,7 +314,7 @@ const FILES: &str = r#"runbook files {
 }
 "#;
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "how a rollout reports reverted files"))]
 #[test]
 fn shows_each_file_that_was_put_back() {
     let fleet = LocalFleet::new(&["a"], "");

@@ -5,6 +5,7 @@ use std::fs;
 
 use serde_json::Value;
 
+use super::fake_s3::{self, FakeS3};
 use super::strict_proxy::{Request, Rule, StrictProxy};
 use super::{BACKUP, cluster};
 use crate::local_cluster::LocalCluster;
@@ -57,7 +58,28 @@ fn assert_restores(cluster: &LocalCluster, value: &str) {
     assert_eq!(cluster.etcdctl(&["get", "key", "--print-value-only"]).trim(), value);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server)]
+#[test]
+fn uses_a_bucket_and_notices_refusals() {
+    let server = FakeS3::start();
+    let cluster = LocalCluster::prepare(1, "backup_store=s3://lab/etcd/prod\n");
+    server.write_config(&cluster.sandbox.path().join(".aws/config"));
+    cluster.succeeds(&["exec", "deploy", "-i", "1.inv", "--yes"]);
+
+    server.enforce(&[fake_s3::Rule::Denies("PUT", "")]);
+    cluster.assert_refuses(10, &["exec", "retire", "-i", "1.inv", "--yes"], &["AccessDenied"]);
+
+    server.enforce(&[fake_s3::Rule::Denies("DELETE", "")]);
+    back_up(&cluster, "saved");
+    assert_restores(&cluster, "saved");
+
+    server.enforce(&[fake_s3::Rule::Denies("GET", "")]);
+    let status = cluster.succeeds(&["status", "-i", "1.inv"]).stdout;
+    assert!(status.contains("the backups can't be read: "), "{status}");
+    assert!(!status.contains(fake_s3::SECRET_KEY), "{status}");
+}
+
+#[runbook_test::needs(server, full_run(same_rule_as = "uses_a_bucket_and_notices_refusals"))]
 #[test]
 fn retire_stops_nothing_for_a_user_who_cannot_write() {
     let server = S3Server::start(&["lab"]);
@@ -68,7 +90,10 @@ fn retire_stops_nothing_for_a_user_who_cannot_write() {
     cluster.assert_refuses(10, &retire, &["AccessDenied"]);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(same_rule_as = "uses_a_bucket_and_notices_refusals, a_bucket_overwrites_no_backup")
+)]
 #[test]
 fn a_user_who_cannot_delete_restores_200_mb_from_a_locked_bucket() {
     let server = S3Server::with_object_lock();
@@ -97,7 +122,10 @@ fn a_user_who_cannot_delete_restores_200_mb_from_a_locked_bucket() {
     assert_eq!(listed(&cluster)["backups"].as_array().unwrap().len(), 2);
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(
+    server,
+    full_run(same_rule_as = "a_bucket_overwrites_no_backup, uses_a_bucket_and_notices_refusals")
+)]
 #[test]
 fn follows_the_rules_of_providers_and_writes_no_name_twice() {
     let server = S3Server::start(&["lab"]);
@@ -120,7 +148,7 @@ fn follows_the_rules_of_providers_and_writes_no_name_twice() {
     assert_restores(&cluster, "NeverOverwrites");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(same_rule_as = "a_bucket_overwrites_no_backup"))]
 #[test]
 fn a_server_without_conditional_writes_needs_a_setting() {
     let server = S3Server::start(&["lab"]);
@@ -141,7 +169,7 @@ fn a_server_without_conditional_writes_needs_a_setting() {
     assert_restores(&cluster, "ignores");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(same_rule_as = "an_archived_backup_is_not_skipped"))]
 #[test]
 fn an_archived_backup_blocks_no_other() {
     let server = S3Server::start(&["lab"]);
@@ -163,7 +191,7 @@ fn an_archived_backup_blocks_no_other() {
     assert_restores(&cluster, "new");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the number of requests"))]
 #[test]
 fn a_store_with_100_000_backups_takes_at_most_20_requests() {
     let server = S3Server::start(&["lab"]);
@@ -188,7 +216,7 @@ fn a_store_with_100_000_backups_takes_at_most_20_requests() {
     assert_few_requests();
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(same_rule_as = "uses_a_bucket_and_notices_refusals"))]
 #[test]
 fn status_reports_a_bucket_that_cannot_be_read() {
     let mut server = S3Server::start(&["lab"]);
@@ -212,7 +240,7 @@ fn status_reports_a_bucket_that_cannot_be_read() {
     assert!(!readable());
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(same_rule_as = "a_bucket_needs_temporary_space_too"))]
 #[test]
 fn a_backup_needs_room_for_one_snapshot_and_checks_that_first() {
     let server = S3Server::start(&["lab"]);
@@ -240,7 +268,7 @@ fn a_backup_needs_room_for_one_snapshot_and_checks_that_first() {
     assert!(saved.status.success(), "{saved:?}");
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the progress display"))]
 #[test]
 fn a_slow_upload_shows_its_progress() {
     let server = S3Server::start(&["lab"]);

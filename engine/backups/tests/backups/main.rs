@@ -9,6 +9,8 @@ mod directory;
 mod encryption;
 #[path = "../../../../tests/support/environment.rs"]
 mod environment;
+#[path = "../../../../tests/support/fake_s3.rs"]
+mod fake_s3;
 mod held;
 mod node_jobs;
 mod owners;

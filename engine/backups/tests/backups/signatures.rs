@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use proptest::prelude::*;
+use proptest::strategy::ValueTree as _;
 use runbook_backups::{BackupError, BackupKeys, Backups, Manifest, PlainSnapshot, Wanted};
 use tempfile::TempDir;
 
@@ -344,7 +345,85 @@ fn a_file_planted_next_to_a_signed_one_is_refused() {
 }
 
 /// Whatever is done to the store, what is restored is what was saved under that name.
-#[runbook_test::needs(full_run)]
+fn check_restores(
+    original: &Original,
+    manipulations: &[Manipulation],
+) -> Result<(), TestCaseError> {
+    let dir = tempfile::tempdir().unwrap();
+    for file in 0..6 {
+        let to = dir.path().join(&original.ids[file / 3]);
+        fs::create_dir_all(&to).unwrap();
+        fs::copy(original.file(file), to.join(FILES[file % 3])).unwrap();
+    }
+    for manipulation in manipulations {
+        original.apply(dir.path(), manipulation);
+    }
+    let keys = &original.signing.keys;
+    let backups = backups_with(dir.path(), "prod", &HOSTS, keys.clone());
+    let wanted = original.ids.iter().cloned().map(Wanted::Id);
+    for wanted in wanted.chain([Wanted::Latest]) {
+        let chosen = match backups.choose(&wanted, now()) {
+            Ok(chosen) => chosen,
+            // Without a manifest, there is nothing to refuse.
+            Err(BackupError::NotFound { .. }) => {
+                if let Wanted::Id(id) = &wanted {
+                    prop_assert!(!dir.path().join(id).join(FILES[0]).exists());
+                }
+                continue;
+            }
+            Err(error) => {
+                let error = error.to_string();
+                prop_assert!(REASONS.iter().any(|why| error.contains(why)), "{error}");
+                continue;
+            }
+        };
+        let expected = original.backups.get(&chosen.backup.id);
+        let plain = PlainSnapshot::open(&chosen.backup.path, keys).unwrap();
+        let found = (chosen.backup.manifest, fs::read(plain.path()).unwrap());
+        prop_assert_eq!(Some(&found), expected);
+    }
+    // If the file is named, it may be of another cluster.
+    for id in &original.ids {
+        let path = dir.path().join(id).join("snapshot.db.zst");
+        if path.exists()
+            && let Ok(plain) = PlainSnapshot::open(&path, keys)
+        {
+            let content = fs::read(plain.path()).unwrap();
+            let own = original.backups.get(id).map(|(_, content)| content);
+            let other = (*id == original.other.0).then_some(&original.other.1);
+            prop_assert_eq!(Some(&content), own.or(other));
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn no_kind_of_manipulation_is_restored() {
+    let original = Original::new();
+    let mut runner = proptest::test_runner::TestRunner::deterministic();
+    let mut cases = vec![
+        Manipulation::Sign { backup: 1 },
+        Manipulation::Copy { backup: 0, to: 1 },
+        Manipulation::Copy { backup: 0, to: 3 },
+        Manipulation::Copy { backup: 2, to: 2 },
+    ];
+    // The files of the latest backup.
+    for file in 3..6 {
+        let at = any::<prop::sample::Index>().new_tree(&mut runner).unwrap().current();
+        cases.extend([
+            Manipulation::Flip { file, at },
+            Manipulation::Truncate { file, at },
+            Manipulation::Remove { file },
+            Manipulation::Replace { file, by: 0 },
+        ]);
+    }
+    for case in cases {
+        let result = check_restores(&original, std::slice::from_ref(&case));
+        assert!(result.is_ok(), "{case:?}: {result:?}");
+    }
+}
+
+#[runbook_test::needs(full_run(same_rule_as = "no_kind_of_manipulation_is_restored"))]
 #[test]
 fn manipulated_backups_are_never_restored() {
     let original = Original::new();
@@ -354,53 +433,5 @@ fn manipulated_backups_are_never_restored() {
         ..ProptestConfig::default()
     });
     let manipulations = prop::collection::vec(manipulation(), 1..5);
-    let result = runner.run(&manipulations, |manipulations| {
-        let dir = tempfile::tempdir().unwrap();
-        for file in 0..6 {
-            let to = dir.path().join(&original.ids[file / 3]);
-            fs::create_dir_all(&to).unwrap();
-            fs::copy(original.file(file), to.join(FILES[file % 3])).unwrap();
-        }
-        for manipulation in &manipulations {
-            original.apply(dir.path(), manipulation);
-        }
-        let keys = &original.signing.keys;
-        let backups = backups_with(dir.path(), "prod", &HOSTS, keys.clone());
-        let wanted = original.ids.iter().cloned().map(Wanted::Id);
-        for wanted in wanted.chain([Wanted::Latest]) {
-            let chosen = match backups.choose(&wanted, now()) {
-                Ok(chosen) => chosen,
-                // Without a manifest, there is nothing to refuse.
-                Err(BackupError::NotFound { .. }) => {
-                    if let Wanted::Id(id) = &wanted {
-                        prop_assert!(!dir.path().join(id).join(FILES[0]).exists());
-                    }
-                    continue;
-                }
-                Err(error) => {
-                    let error = error.to_string();
-                    prop_assert!(REASONS.iter().any(|why| error.contains(why)), "{error}");
-                    continue;
-                }
-            };
-            let expected = original.backups.get(&chosen.backup.id);
-            let plain = PlainSnapshot::open(&chosen.backup.path, keys).unwrap();
-            let found = (chosen.backup.manifest, fs::read(plain.path()).unwrap());
-            prop_assert_eq!(Some(&found), expected);
-        }
-        // If the file is named, it may be of another cluster.
-        for id in &original.ids {
-            let path = dir.path().join(id).join("snapshot.db.zst");
-            if path.exists()
-                && let Ok(plain) = PlainSnapshot::open(&path, keys)
-            {
-                let content = fs::read(plain.path()).unwrap();
-                let own = original.backups.get(id).map(|(_, content)| content);
-                let other = (*id == original.other.0).then_some(&original.other.1);
-                prop_assert_eq!(Some(&content), own.or(other));
-            }
-        }
-        Ok(())
-    });
-    result.unwrap();
+    runner.run(&manipulations, |drawn| check_restores(&original, &drawn)).unwrap();
 }

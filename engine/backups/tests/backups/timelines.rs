@@ -279,7 +279,7 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 1, max_shrink_iters: 0, failure_persistence: None, ..ProptestConfig::default() })]
 
-    #[runbook_test::needs(full_run)]
+    #[runbook_test::needs(full_run(same_rule_as = "a_month_with_every_event_stays_bounded"))]
     #[test]
     fn a_year_of_hourly_backups_stays_bounded(days in prop::collection::vec(0..60_usize, 365)) {
         hourly_backups_stay_bounded(&days);
@@ -295,7 +295,9 @@ fn a_month_with_every_event_stays_bounded() {
 }
 
 /// The cluster starts empty, and then replaces each member. Few drawn years do that in one period.
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(
+    same_rule_as = "a_month_with_every_event_stays_bounded, an_old_timeline_stays_the_clusters_after_all_members_were_replaced"
+))]
 #[test]
 fn a_store_stays_bounded_if_all_members_are_replaced_after_a_loss() {
     hourly_backups_stay_bounded(&[&[3, 5, 5, 5][..], &[9; 64]].concat());

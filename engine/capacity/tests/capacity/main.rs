@@ -146,7 +146,7 @@ fn run(version: &str, case: &Case) {
     );
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the capacity estimate"))]
 #[test]
 fn estimates_match_real_databases() {
     for version in versions() {

@@ -345,7 +345,7 @@ fn a_few_hundred_rollouts_keep_the_rules() {
     assert_eq!(World::new(6588).play(), End::Done);
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(same_rule_as = "a_few_hundred_rollouts_keep_the_rules"))]
 #[test]
 fn ten_thousand_rollouts_keep_the_rules() {
     simulate(300..10_300);

@@ -229,6 +229,10 @@ fn every_flag() -> BTreeMap<&'static str, &'static str> {
 }
 
 fn check_every_flag(tool: Tool) {
+    check_flags(tool, &every_flag());
+}
+
+fn check_flags(tool: Tool, flags: &BTreeMap<&'static str, &'static str>) {
     for runbook in ["rolling-restart", "restore", "scale-up"] {
         let mut run = Run::new(runbook, tool);
         let members = run.plan(|_| {}).unwrap().members;
@@ -236,7 +240,7 @@ fn check_every_flag(tool: Tool) {
         inventory.set_installed_members(members);
         run.inventory = Some(inventory);
         let mut refused = Vec::new();
-        for (flag, value) in every_flag() {
+        for (&flag, &value) in flags {
             let change = |view: &mut View| {
                 let facts = facts(view, "etcd2");
                 // etcd doesn't start with two ways to find its peers.
@@ -281,7 +285,18 @@ fn every_flag_in_an_environment_file_is_kept_or_refused() {
     check_every_flag(kubespray);
 }
 
-#[runbook_test::needs(time, full_run)]
+#[test]
+fn some_flags_in_a_manifest_are_kept_or_refused() {
+    let sample = ["force-new-cluster", "quota-backend-bytes", "of-a-newer-etcd"];
+    let mut flags = every_flag();
+    flags.retain(|flag, _| sample.contains(flag));
+    check_flags(kubeadm, &flags);
+}
+
+#[runbook_test::needs(
+    time,
+    full_run(same_rule_as = "some_flags_in_a_manifest_are_kept_or_refused")
+)]
 #[test]
 fn every_flag_in_a_manifest_is_kept_or_refused() {
     check_every_flag(kubeadm);

@@ -491,7 +491,7 @@ fn a_step_waits_for_a_host_that_is_off_when_the_run_starts() {
 }
 
 /// `FIRST=NAME` tries only the pairs that begin with that runbook.
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(same_rule_as = "a_later_runbook_sees_what_the_earlier_one_leaves"))]
 #[test]
 fn all_pairs_end_like_two_commands_or_are_refused() {
     let chosen = std::env::var("FIRST").ok();

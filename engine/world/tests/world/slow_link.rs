@@ -442,7 +442,7 @@ async fn a_copy_that_is_not_proven_is_not_used() {
     );
 }
 
-#[runbook_test::needs(server, full_run)]
+#[runbook_test::needs(server, full_run(only_checks = "the time limit of a slow upload"))]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_timeout_that_the_user_chose_ends_an_upload_that_makes_progress() {
     let mut host = FarHost::start().await;

@@ -16,7 +16,7 @@ fn change_no_plan_of_our_own_cluster() {
     assert_eq!(replay("own", "healthy", |_| {}, differences), "");
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(same_rule_as = "change_no_plan_of_our_own_cluster"))]
 #[test]
 fn change_no_plan_of_any_cluster() {
     let mut found = String::new();

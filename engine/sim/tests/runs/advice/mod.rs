@@ -110,7 +110,7 @@ fn draws_that_once_failed_lead_somewhere() {
     }
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(same_rule_as = "advice_leads_somewhere"))]
 #[test]
 fn advice_leads_somewhere_in_thousands_of_draws() {
     check(0..5_000);

@@ -162,7 +162,7 @@ fn a_blind_diagnosis_says_nothing_false() {
     check(0..340);
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(same_rule_as = "a_blind_diagnosis_says_nothing_false"))]
 #[test]
 fn a_blind_diagnosis_says_nothing_false_in_thousands_of_draws() {
     check(0..5_000);

@@ -191,7 +191,7 @@ fn draws_that_once_failed_permit_no_more() {
     assert_law(&draws.into());
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(same_rule_as = "knowing_less_never_permits_more"))]
 #[test]
 fn knowing_less_never_permits_more_in_thousands_of_draws() {
     check(0..5_000);

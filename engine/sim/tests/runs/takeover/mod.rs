@@ -70,12 +70,14 @@ async fn take_over(
     })
 }
 
-/// Ann's laptop stops at every record. It never wakes up, or it does while Bob is at work.
-fn can_be_taken_over_at_every_record(before: &Model, plan: &Plan) {
+/// Ann's laptop stops at every `stride`th record. It never wakes up, or it does while Bob is at work.
+fn can_be_taken_over(before: &Model, plan: &Plan, stride: usize) {
     let (expected, records) = run_without_crash(before, plan);
     let ways = [(Way::Forward, false), (Way::Forward, true), (Way::Back, true)];
     // With the first record, she hasn't reached any host yet.
-    for (at, (way, wakes_up)) in (1..records).flat_map(|at| ways.map(|way| (at, way))) {
+    for (at, (way, wakes_up)) in
+        (1..records).step_by(stride).flat_map(|at| ways.map(|way| (at, way)))
+    {
         run(async {
             let case = format!("at {at}, {way:?}, wakes up: {wakes_up}");
             let world = SimWorld::new(before.clone());
@@ -133,18 +135,25 @@ fn assert_same(after: &Model, expected: &Model, case: &str) {
     assert_eq!(after.second_clusters, Vec::<String>::new());
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(time)]
+#[test]
+fn a_restore_can_be_taken_over() {
+    let before = cluster(3);
+    can_be_taken_over(&before, &restore_plan(&specs(3), &before), 11);
+}
+
+#[runbook_test::needs(full_run(same_rule_as = "a_restore_can_be_taken_over"))]
 #[test]
 fn a_restore_can_be_taken_over_at_every_record() {
     let before = cluster(3);
-    can_be_taken_over_at_every_record(&before, &restore_plan(&specs(3), &before));
+    can_be_taken_over(&before, &restore_plan(&specs(3), &before), 1);
 }
 
-#[runbook_test::needs(full_run)]
+#[runbook_test::needs(full_run(same_rule_as = "a_restore_can_be_taken_over"))]
 #[test]
 fn an_upgrade_can_be_taken_over_at_every_record() {
     let (before, plan) = upgrade::planned();
-    can_be_taken_over_at_every_record(&before, &plan);
+    can_be_taken_over(&before, &plan, 1);
 }
 
 /// A restore whose machine is gone, and what Bob's attempt gives after this damage.

@@ -462,7 +462,7 @@ fn run(version: &str, first: usize, operations: &[Operation]) -> Result<ClusterP
 }
 
 /// `RUNBOOK_TEST_SEQUENCE=learner` runs only the sequences whose names contain that.
-#[runbook_test::needs(server, all_cores, full_run)]
+#[runbook_test::needs(server, all_cores, full_run(same_rule_as = "random_sequences"))]
 #[test]
 fn known_sequences() {
     let only = std::env::var("RUNBOOK_TEST_SEQUENCE").unwrap_or_default();
