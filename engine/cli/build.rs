@@ -1,4 +1,4 @@
-//! Finds the commit that is built.
+//! Finds the commit that is built, and chooses how the binary is linked.
 
 use std::path::Path;
 use std::process::Command;
@@ -27,4 +27,11 @@ fn main() {
     let commit = std::env::var("RUNBOOK_COMMIT").ok().or_else(commit_of_clone);
     let commit = commit.unwrap_or_else(|| "unknown".to_owned());
     println!("cargo::rustc-env=COMMIT={commit:.7}");
+
+    // An unoptimized binary has half a million addresses to relocate, and tests start it tens of
+    // thousands of times. At a fixed address, it has none.
+    let is_set_to = |name, value| std::env::var(name).is_ok_and(|actual| actual == value);
+    if is_set_to("PROFILE", "debug") && is_set_to("CARGO_CFG_TARGET_ENV", "gnu") {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
 }

@@ -37,7 +37,7 @@ pub struct FramePieces<R> {
 
 impl<R: AsyncRead + Unpin> FramePieces<R> {
     pub fn new(source: R, nonce: &str) -> Self {
-        debug_assert_eq!(nonce.len(), NONCE_LEN);
+        assert_eq!(nonce.len(), NONCE_LEN);
         Self {
             source,
             nonces: vec![nonce.to_owned()],

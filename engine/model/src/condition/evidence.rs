@@ -7,7 +7,7 @@ use crate::host::HostName;
 
 /// A value as a verdict shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NamedValue {
     /// Set if each host has its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]

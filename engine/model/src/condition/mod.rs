@@ -25,7 +25,7 @@ use crate::program::Program;
 
 /// A condition, or a value in one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "term", rename_all = "kebab-case")]
 pub enum Term {
     /// A value that was fixed when the plan was made.
@@ -120,7 +120,7 @@ pub enum Term {
 
 /// The value that `gives` names, on one host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Output {
     pub name: String,
     pub step: usize,

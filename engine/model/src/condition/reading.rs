@@ -16,11 +16,11 @@ use crate::program::{OUTPUT_LIMIT, Program, ProgramEnd};
 use crate::view::{Needs, View};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Reading {
     /// The function `key`.
-    Key(#[cfg_attr(feature = "schema", schemars(with = "String"))] KeyName),
+    Key(#[cfg_attr(test, schemars(with = "String"))] KeyName),
     OfHost {
         host: HostName,
         value: HostValue,
@@ -29,7 +29,7 @@ pub enum Reading {
 
 /// A value of a host, or of its member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum HostValue {
     DbSize,

@@ -9,7 +9,7 @@ use crate::units;
 use crate::version::Version;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Scalar {
     /// A key that doesn't exist, or a setting or parameter that isn't set.
@@ -125,7 +125,7 @@ pub const fn or(left: Option<bool>, right: Option<bool>) -> Option<bool> {
 
 /// An operator that needs the values of both sides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Operator {
     Add,

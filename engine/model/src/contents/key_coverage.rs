@@ -98,7 +98,7 @@ impl SecretSettings {
 
 /// Why a backup lacks a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Omission {
     /// Its manifest doesn't say.
@@ -141,7 +141,7 @@ impl Omission {
 
 /// Whether a backup has the keys in the API server's encryption configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum SecretsKey {
     /// Nothing has shown that there is such a key.
@@ -153,7 +153,7 @@ pub enum SecretsKey {
 
 /// Another file that a backup was to include.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UnreadFile {
     pub what: String,
     pub why: String,
@@ -183,7 +183,7 @@ impl KeyPlaces {
 
 /// What is known about the keys that a backup should have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct KeyCoverage {
     pub secrets_key: SecretsKey,
@@ -269,7 +269,7 @@ impl Gap {
 
 /// What a plan knows about the keys of a backup that it saves.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct PlannedKeys {
     pub coverage: KeyCoverage,

@@ -108,7 +108,7 @@ pub enum KeysProblem {
 
 /// Writes keys of a snapshot to the running cluster, deletes keys, or puts a single one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct KeyRestore {
     /// The snapshot with the values to write, on the control host. Empty for `put-key`.
     pub source: String,
@@ -134,7 +134,7 @@ pub struct KeyRestore {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct KeyPut {
     /// A text, or a template with secrets.
     pub value: FileContent,
@@ -258,10 +258,10 @@ impl KeyRestore {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PlannedKey {
     /// With `\xNN` for each byte that isn't printable, and `\\` for a backslash.
-    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub key: KeyName,
     pub write: KeyWrite,
     /// The key is only written if it still has this `mod_revision`; 0 means that it's absent.
@@ -269,7 +269,7 @@ pub struct PlannedKey {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum KeyWrite {
     Create,

@@ -40,7 +40,7 @@ pub struct StoredLease {
 
 /// What the cluster's last state shows about the leases of a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LeaseEvidence {
     /// The member that was asked, if the cluster served. It is asked again before the first stop.
     pub serving: Option<HostName>,
@@ -49,7 +49,7 @@ pub struct LeaseEvidence {
     /// Long leases that no longer exist, and so go.
     pub ended: BTreeSet<i64>,
     /// Keys that a lease in `alive` no longer holds. They go, too.
-    #[cfg_attr(feature = "schema", schemars(with = "BTreeSet<String>"))]
+    #[cfg_attr(test, schemars(with = "BTreeSet<String>"))]
     pub released: BTreeSet<KeyName>,
 }
 

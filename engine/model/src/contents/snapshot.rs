@@ -227,7 +227,7 @@ pub struct SavedSecrets {
 
 /// Where a backup takes its secrets from, besides the member's `pki_dir`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SecretSources {
     /// The path of each API server's encryption configuration. The first readable one is saved.
     pub encryption_configs: BTreeMap<HostName, String>,
@@ -251,7 +251,7 @@ pub struct SecretSources {
 
 /// Which secrets the backups of a cluster include.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SecretKinds {
     /// `backup_secrets`.
     pub cluster: bool,
@@ -324,7 +324,7 @@ pub fn fingerprint_of(machine_id: &str, hostname: &str, data_dir: &str) -> Strin
 
 /// The snapshot that a run restores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "from", rename_all = "kebab-case")]
 pub enum RestoredSnapshot {
     /// A file on the control host.

@@ -20,7 +20,7 @@ const CLOCK_SLACK_S: i64 = 2;
 
 /// The copies that the plan of a restore named.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GivenUp {
     pub members: Vec<NamedMember>,
     /// The hosts that didn't answer. Their writes until the restore were given up.
@@ -30,7 +30,7 @@ pub struct GivenUp {
 
 /// A member's data, as the plan saw it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NamedMember {
     pub host: HostName,
     /// In hex without padding.
@@ -43,7 +43,7 @@ pub struct NamedMember {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NamedBackup {
     pub id: String,
     /// In hex without padding.

@@ -44,7 +44,7 @@ impl fmt::Display for Source<'_> {
 
 /// The database that a member's log is applied to, if its own can't be used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "of", rename_all = "kebab-case")]
 pub enum ReplayBase {
     /// The one on another member's disk.

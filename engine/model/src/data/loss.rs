@@ -137,7 +137,7 @@ impl Gap {
 
 /// A member's data that a plan gives up, as it was when the plan was made.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Loss {
     pub host: HostName,
     /// What the remaining data lacks of it. None if it lacks nothing.
@@ -151,7 +151,7 @@ pub struct Loss {
 
 /// Identifies the last write of a copy, without revealing keys or values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Mark {
     /// None if the database has no write, or couldn't be read.
     pub database: Option<String>,

@@ -17,7 +17,7 @@ const MOST_FOUND_SOURCES: usize = 4;
 
 /// The copies that may supply what a damaged database has lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Donors {
     /// Their databases may be damaged, too.
     pub members: Vec<HostName>,

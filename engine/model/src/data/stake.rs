@@ -60,7 +60,7 @@ impl Action {
 
 /// The data that a run or its undo puts at risk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Stake {
     /// The members whose data is moved away, or that are started.
     pub hosts: Vec<HostName>,
@@ -69,7 +69,7 @@ pub struct Stake {
 
 /// The data that the cluster has afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "data", rename_all = "kebab-case")]
 pub enum Kept {
     /// The data of the other members.

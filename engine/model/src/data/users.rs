@@ -51,7 +51,7 @@ impl StoredUsers {
 
 /// What happens to users and roles if one copy replaces others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UserLoss {
     /// Users that the remaining data lacks.
     pub users: BTreeSet<String>,

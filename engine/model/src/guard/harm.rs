@@ -19,7 +19,7 @@ pub const BRIEF_OUTAGE: &str = "brief-outage";
 pub const WITHOUT_BUMP: &str = "without-bump";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Harm {
     /// The run starts an empty cluster, although its backup store has data.

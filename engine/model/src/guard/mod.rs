@@ -65,7 +65,7 @@ use crate::snapshot::RestoredSnapshot;
 
 /// A guard with its arguments resolved. Names and documentation are in the language's catalogue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "guard", rename_all = "kebab-case")]
 pub enum Guard {
     /// Every host answers, and runbook has the rights it needs there.
@@ -343,9 +343,9 @@ pub enum Guard {
 
 /// The versions of an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(from = "StoredUpgradePath")]
-#[cfg_attr(feature = "schema", schemars(!from))]
+#[cfg_attr(test, schemars(!from))]
 pub struct UpgradePath {
     /// In order, such as `3.5.16`.
     pub versions: Vec<String>,
@@ -376,7 +376,7 @@ impl From<StoredUpgradePath> for UpgradePath {
 
 /// A file that a run replaces.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ReplacedFile {
     /// Where it is.
     pub host: HostName,
@@ -416,7 +416,7 @@ impl Guard {
 
 /// The result of a guard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "verdict", rename_all = "lowercase")]
 pub enum Verdict {
     /// It holds; `observed` has the values.

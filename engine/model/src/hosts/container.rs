@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// A container, and what starts it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Container {
     /// `docker` or `podman`.
     pub engine: String,
@@ -63,7 +63,7 @@ pub struct ContainerObstacle {
 /// A temporary container that joins the cluster in place of an empty member. With its own settings,
 /// the member would found another cluster; once it has data, etcd ignores them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct JoiningTwin {
     /// The arguments of the engine's `create`, up to the image.
     pub arguments: Vec<String>,

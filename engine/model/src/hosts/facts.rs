@@ -623,7 +623,7 @@ pub struct DataDirFacts {
 /// Where a data directory came from: written next to it (`<data-dir>.runbook.json`) by the run that
 /// created it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DataDirOrigin {
     pub run: String,
     /// SHA-256 of the snapshot file it was restored from.

@@ -25,7 +25,7 @@ pub const DEFAULT_CLIENT_PORT: u16 = 2379;
 
 /// A host's name in the inventory. Also the etcd member's name, unless `etcd_name` is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct HostName(String);
 
@@ -184,7 +184,7 @@ pub struct Become {
 
 /// Who starts and stops etcd on a host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ServiceManager {
     /// systemd, by unit name.
@@ -196,7 +196,7 @@ pub enum ServiceManager {
 
 /// Where a member's binaries come from (`etcd_install`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase", tag = "from")]
 pub enum Install {
     /// They are already on the host. A blank host gets those of a member.
@@ -238,7 +238,7 @@ impl Install {
 
 /// The scheme of a member's client URLs (`etcd_scheme`) or peer URLs (`etcd_peer_scheme`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Scheme {
     /// Mutual TLS.
@@ -259,7 +259,7 @@ impl fmt::Display for Scheme {
 
 /// The etcd member on a host, from the inventory's `etcd_*` variables and their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MemberSpec {
     pub host: HostName,
     /// `etcd_name`, or the host's name.

@@ -26,7 +26,7 @@ pub const NOTHING_PENDING_SCRIPT: &str = include_str!("nothing_pending.sh");
 pub const LIKELY_STOP_VARIABLE: &str = "RUN";
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Program {
     /// For `sh`, from the runbook's own text (never from data).
     pub script: String,

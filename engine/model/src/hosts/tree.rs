@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::action::AccessChange;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum TreeChange {
     /// The host keeps the tree for the undo.

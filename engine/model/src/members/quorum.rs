@@ -17,7 +17,7 @@ pub const fn fault_tolerance(voters: usize) -> usize {
 
 /// Voters of a cluster, and how many of them are healthy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Quorum {
     /// Voting members in the membership.
     pub voters: usize,

@@ -11,7 +11,7 @@ const GB: u64 = 1_000_000_000;
 
 /// The size of the Kubernetes cluster on top of an etcd cluster, by number of nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum SizeClass {
     /// Fewer than 100 nodes.

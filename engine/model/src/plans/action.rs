@@ -35,7 +35,7 @@ use crate::tree::TreeChange;
 
 /// Owner and permission bits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Access {
     /// Permission bits, as 0o644.
     pub mode: u32,
@@ -47,7 +47,7 @@ pub struct Access {
 
 /// A change of some of the parts of an [`Access`]. The others stay as they are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AccessChange {
     pub mode: Option<u32>,
     pub owner: Option<String>,
@@ -66,7 +66,7 @@ impl AccessChange {
 
 /// What a written file is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum FileContent {
     /// A regular file with this text. Never a secret.
@@ -142,7 +142,7 @@ impl From<&str> for FileContent {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "action", rename_all = "kebab-case")]
 pub enum Action {
     /// A system user and group exist.
@@ -231,7 +231,7 @@ pub enum Action {
     /// matches.
     Upload {
         /// Path on the control host.
-        #[cfg_attr(feature = "schema", schemars(with = "String"))]
+        #[cfg_attr(test, schemars(with = "String"))]
         source: SnapshotName,
         /// Absolute path on the host.
         dest: String,
@@ -336,7 +336,7 @@ pub enum Action {
     /// Writes files that a backup includes to the control host.
     RestoreSecrets {
         /// The backup.
-        #[cfg_attr(feature = "schema", schemars(with = "String"))]
+        #[cfg_attr(test, schemars(with = "String"))]
         source: SnapshotName,
         /// Directory on the control host.
         dir: String,
@@ -623,18 +623,18 @@ impl Action {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum DownloadSource {
     /// An absolute path on the host.
     File(String),
     /// A snapshot of the host's member, without any revision of the keys with this prefix.
-    SnapshotWithout(#[cfg_attr(feature = "schema", schemars(with = "String"))] KeyName),
+    SnapshotWithout(#[cfg_attr(test, schemars(with = "String"))] KeyName),
 }
 
 /// What a backup is for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum BackupPurpose {
     /// Its runbook does nothing else to the cluster.
@@ -654,7 +654,7 @@ impl BackupPurpose {
 
 /// What a restore writes into a member's data, as in `RestoreDataDir`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RestoredMember {
     pub initial_cluster: String,
     pub token: String,
@@ -686,7 +686,7 @@ impl RestoredMember {
 
 /// The steps of a CA rotation, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Rotation {
     /// A new CA is created and trusted next to the old one, which still issues certificates.
@@ -699,7 +699,7 @@ pub enum Rotation {
 
 /// The steps of a rehearsal with the copy of a member, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "part", rename_all = "kebab-case")]
 pub enum Rehearsal {
     /// Creates a new directory for the copy; copies that crashed rehearsals left behind are stopped
@@ -742,7 +742,7 @@ pub enum Rehearsal {
 
 /// A member, or a client on a host, that needs a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CertificateRequest {
     /// Member's name: common name and file name.
     pub name: String,
@@ -775,7 +775,7 @@ pub struct CertificateRequest {
 
 /// The names that a certificate was issued for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CertificateNames {
     pub common_name: Option<String>,
     /// DNS names and addresses, from the subject alternative names.
@@ -794,7 +794,7 @@ fn is_true(value: &bool) -> bool {
 
 /// How to run etcd as a plain process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProcessSpec {
     /// Absolute path of the binary.
     pub binary: String,
@@ -805,7 +805,7 @@ pub struct ProcessSpec {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ServiceState {
     Running,

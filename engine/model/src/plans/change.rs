@@ -8,7 +8,7 @@ use crate::host::HostName;
 
 /// One change of the cluster. Idempotent: if it was already made, nothing changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "change", rename_all = "kebab-case")]
 pub enum ClusterChange {
     /// Adds a member with these peer URLs; this doesn't start its process.

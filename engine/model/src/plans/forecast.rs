@@ -14,7 +14,7 @@ use crate::plan::Place;
 
 /// What a plan's summary needs besides the actions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Forecast {
     /// Hosts that the run stops or restarts, and whose member already doesn't count toward quorum.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -85,7 +85,7 @@ pub struct NewCertificates {
 
 /// A step changes something that a running member depends on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SideEffect {
     pub step: usize,
     pub host: HostName,
@@ -94,7 +94,7 @@ pub struct SideEffect {
 
 /// What a change does to a member that depends on the changed thing. The most serious comes last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Reach {
     /// It had stopped with a service, which starts again.
@@ -123,7 +123,7 @@ impl Forecast {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CountedCopy {
     /// Such as `the backup ID`.
     pub name: String,
@@ -132,7 +132,7 @@ pub struct CountedCopy {
 
 /// What shows that a cluster required logins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum OpenAccess {
     /// A copy that is given up has authentication on.
@@ -154,7 +154,7 @@ impl fmt::Display for OpenAccess {
 
 /// The snapshot that a run takes its data from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RestoredBackup {
     pub path: String,
     /// Seconds since the epoch, if it has a manifest.
@@ -173,7 +173,7 @@ pub struct RestoredBackup {
 
 /// How long a rehearsal took to restore and start the members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RehearsedOutage {
     /// Seconds since the epoch.
     pub at_s: i64,
@@ -184,7 +184,7 @@ pub struct RehearsedOutage {
 
 /// How the cluster's keys differ from those that a restore leaves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "count", rename_all = "kebab-case")]
 pub enum KeyCount {
     Counted(KeyLoss),
@@ -196,7 +196,7 @@ pub enum KeyCount {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct KeyLoss {
     /// Keys that only the cluster has.
     pub new: u64,
@@ -213,7 +213,7 @@ pub struct KeyLoss {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PrefixCount {
     pub prefix: String,
     pub keys: u64,

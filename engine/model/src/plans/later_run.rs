@@ -10,7 +10,7 @@ use crate::guard::Guard;
 use crate::plan::PlannedGuard;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LaterRun {
     /// The runbook's name.
     pub runbook: String,
@@ -33,7 +33,7 @@ pub struct LaterRun {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum LaterValue {
     /// Text, or a list or a map of texts.

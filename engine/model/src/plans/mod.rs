@@ -16,6 +16,8 @@ pub mod precondition;
 pub mod program_values;
 mod repetition;
 pub mod saved_plan;
+#[cfg(test)]
+mod schema;
 pub mod secret;
 pub(crate) mod service_change;
 pub mod step_quorum;

@@ -25,7 +25,7 @@ pub const EMBEDDED: &str = "embedded:";
 
 /// A run, decided before it starts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Plan {
     /// The version of the plan's format.
     pub version: u32,
@@ -263,7 +263,7 @@ impl ShownNumbers {
 
 /// A runbook file that the plan was made from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Source {
     /// Path, or `embedded:restore.etcdrb`.
     pub name: String,
@@ -275,7 +275,7 @@ pub struct Source {
 
 /// A range in a source: byte offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Place {
     /// Index into [`Plan::sources`].
     pub source: usize,
@@ -287,19 +287,19 @@ pub struct Place {
 
 /// A parameter's value as shown.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Parameter {
     pub name: String,
     /// Value, `********` for a secret.
     pub value: String,
     /// `command line`, `host`, `group etcd (prod.inv:3)`, `default`.
-    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub from: ValueSource,
 }
 
 /// A guard in the plan.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PlannedGuard {
     pub guard: Guard,
     /// `not GUARD`: inverts the verdict (unknown stays unknown). `verdict` is the result after
@@ -309,7 +309,7 @@ pub struct PlannedGuard {
     /// As in the runbook, with the arguments filled in.
     pub text: String,
     /// Verdict at plan time; for guards inside the run, on the predicted state.
-    #[cfg_attr(feature = "schema", schemars(with = "Verdict"))]
+    #[cfg_attr(test, schemars(with = "Verdict"))]
     pub verdict: PlannedVerdict,
     /// `else` message.
     pub otherwise: Option<String>,
@@ -418,7 +418,7 @@ impl PlannedGuard {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "item", rename_all = "kebab-case")]
 pub enum PlanItem {
     /// A step, and a barrier after it.
@@ -443,7 +443,7 @@ pub enum PlanItem {
 
 /// Work on several hosts under one title.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PlanStep {
     /// Position among all steps, from 1. Texts for people don't count the skipped ones.
     pub number: usize,
@@ -474,7 +474,7 @@ pub struct PlanStep {
     /// for.
     pub work: Vec<HostWork>,
     /// Set if the whole step is skipped: why.
-    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub skipped: Option<SkipReason>,
     /// Predicted after the step.
     pub quorum_after: Quorum,
@@ -515,7 +515,7 @@ impl PlanStep {
 
 /// One host's part of a step.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HostWork {
     pub host: HostName,
     /// In order; sent as one program, in one round trip.
@@ -524,7 +524,7 @@ pub struct HostWork {
 
 /// An action, and what it will do here.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PlannedAction {
     pub action: Action,
     /// For people: `write /etc/etcd/etcd.conf`.
@@ -557,7 +557,7 @@ impl PlannedAction {
 
 /// Predicted effect of an action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "change", rename_all = "kebab-case")]
 pub enum Change {
     /// Nothing to change.
@@ -596,7 +596,7 @@ impl Change {
 
 /// Order among a step's hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Strategy {
     /// All at once (within the fork limit).
@@ -612,7 +612,7 @@ pub enum Strategy {
 
 /// What to do if a host is unreachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum OnUnreachable {
     /// The step fails.
@@ -625,7 +625,7 @@ pub enum OnUnreachable {
 
 /// What happens after a failure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum OnFailure {
     /// Stop; `resume` or `rollback` later.

@@ -12,7 +12,7 @@ use crate::secret::{MASK, SecretText, SecretUse};
 use crate::view::View;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LateValues {
     /// The name under which the journal keeps the program's standard output.
     pub gives: Option<String>,
@@ -37,7 +37,7 @@ pub struct LateValues {
 
 /// The text of a `print` whose values are read when it runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LateMessage {
     pub parts: Vec<MessagePart>,
     /// Whether it's read after the host's part of the step, and not before.
@@ -45,7 +45,7 @@ pub struct LateMessage {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "part", rename_all = "kebab-case")]
 pub enum MessagePart {
     Text {
@@ -109,7 +109,7 @@ impl LateMessage {
 
 /// A variable with what an earlier program gave.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct InputVariable {
     pub variable: String,
     /// As after `gives`.
@@ -119,7 +119,7 @@ pub struct InputVariable {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SecretVariable {
     pub variable: String,
     pub secret: SecretUse,

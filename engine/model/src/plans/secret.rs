@@ -65,7 +65,7 @@ impl KnownSecrets {
 
 /// Everything that it takes to render a file again, except for the secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SecretFile {
     /// The template's text.
     pub template: String,
@@ -84,7 +84,7 @@ impl SecretFile {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SecretUse {
     /// For an item of a list or a map, its number or name follows in brackets.
     pub parameter: String,

@@ -11,7 +11,7 @@ pub const WITHOUT_HOOKS: &str = "without-hooks";
 pub const WITHOUT_SETUP: &str = "without-setup";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StepRole {
     /// The hook that the step belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -51,7 +51,7 @@ pub enum PodWork {
 /// How a member without data joins its cluster from the maintenance pod. Its own container would try
 /// to found a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PodJoin {
     pub data_dir: String,
     /// etcd's flags.
@@ -61,7 +61,7 @@ pub struct PodJoin {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum JoinMethod {
     /// The member's pod starts with the data that the maintenance pod has fetched.

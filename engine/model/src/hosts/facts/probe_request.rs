@@ -228,7 +228,7 @@ fn add<T: Clone + Eq + Hash>(
 
 /// Where something listens, or should.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Endpoint {
     /// A name or an address, without brackets.
     pub address: String,
