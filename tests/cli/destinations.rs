@@ -64,13 +64,13 @@ fn check_share(files: &[&str]) {
     assert!(!cluster.sandbox.path().join("share/new").exists());
 }
 
-#[runbook_test::needs(server)]
+#[runbook_test::needs(server, root)]
 #[test]
 fn a_store_needs_its_share_and_room() {
     check_share(&[]);
 }
 
-#[runbook_test::needs(server, full_run(same_rule_as = "a_store_needs_its_share_and_room"))]
+#[runbook_test::needs(server, root, full_run(same_rule_as = "a_store_needs_its_share_and_room"))]
 #[test]
 fn a_backup_needs_its_share_and_retire_needs_room() {
     check_share(&["to=share/new/a.db", "to=share/a.db"]);

@@ -53,6 +53,7 @@ mod later_runs;
 mod limits;
 mod local_cluster;
 mod monitor;
+mod neighbors;
 mod new_hosts;
 mod offline;
 mod opaque_programs;

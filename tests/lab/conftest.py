@@ -179,7 +179,6 @@ def pytest_configure(config: pytest.Config) -> None:
     text, config.stash[STARTED] = getattr(config, "workerinput", {}).get("ledger") or (LEDGER.path.read_text(), time.monotonic())
     try:
         rows = config.stash[ROWS] = ledger.parse(text)
-        ledger.check_budgets(rows)
         for program in {name.partition("::")[0] for name in rows}:
             if not is_test(HERE / "scenarios" / program):
                 ledger.check_program(rows, program, set())
@@ -209,7 +208,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--share", type=parse_share, metavar="N/COUNT", help="split the scenarios into shares of equal time, and run one")
     parser.addoption("--oldest", type=parse_duration, metavar="TIME", help="start scenarios for this long, the least recently passed first")
     parser.addoption("--due", action="store_true", help="only run the scenarios that a release still needs")
-    parser.addoption("--retime", action="store_true", help="record the time of a pass even if an earlier pass was faster")
+    parser.addoption("--retime", action="store_true", help="record the time of each pass, also if it is slower or in the gate")
 
 
 def can_run_now(item: Scenario, workers: int) -> bool:

@@ -80,7 +80,7 @@ def tier_seconds(rows: Rows, tier: str) -> int:
 
 def check_budgets(rows: Rows) -> None:
     if untimed := [row.name for row in rows.values() if row.tier == "gate" and row.seconds is None]:
-        raise LedgerError(f"{FILE} has no time for {', '.join(untimed)}: let a scenario pass in another tier before you move it to `gate`")
+        raise LedgerError(f"{FILE} has no time for {', '.join(untimed)}: run `./test lab-gate`, and commit the ledger")
     for tier, budget in BUDGETS.items():
         if (total := tier_seconds(rows, tier)) > budget:
             raise LedgerError(f"the tier `{tier}` in {FILE} takes {total} s, but its budget is {budget} s: shorten a scenario, or move one out")
@@ -124,7 +124,7 @@ class Ledger:
         return parse(self.path.read_text())
 
     def committed_rows(self) -> Rows:
-        """Shares are made from these. If the times that one share records changed the next share, some scenarios would never run."""
+        """Budgets and shares use these, so that the times of a run can't fail it, or move a scenario to a share that has already run."""
         return parse(self.git("show", f"HEAD:./{FILE}") or "")
 
     def resolve(self, name: str) -> str:
@@ -181,22 +181,25 @@ class Ledger:
             os.close(directory)
 
     def record_pass(self, name: str, commit: str, seconds: int, retime: bool = False) -> str | None:
-        """Returns a note for the user if the ledger's time is now far too short."""
+        """Returns a note for the user if the ledger's time is far too short, or if the new one exceeds the budget."""
         with self.editing() as rows:
             row = rows.get(name)
             if row is None or self.has_later_pass(row, commit):
                 return None
             rows[name] = replace(row, commit=commit)
 
-            # Load only ever adds time, so the fastest pass says most about the scenario itself.
-            if row.seconds is not None and seconds >= row.seconds and not retime:
+            if row.seconds is not None and not retime:
+                # The gate has a time limit, so its rows keep what they took there, beside the other scenarios.
+                if row.tier == "gate":
+                    return None
+                # Load only ever adds time, so the fastest pass says most about the scenario itself.
                 if seconds > 2 * row.seconds:
                     return f"{name} took {seconds} s instead of {row.seconds} s; if the machine was idle, run it with --retime"
-                return None
-            # A pass must never make the next collection fail.
-            if tier_seconds(rows, row.tier) - row.cost + seconds > BUDGETS.get(row.tier, math.inf):
-                return f"{name} took {seconds} s, which doesn't fit the budget of `{row.tier}`, so only its pass is recorded; move a scenario out"
+                if seconds >= row.seconds:
+                    return None
             rows[name] = replace(row, commit=commit, seconds=seconds)
+            if tier_seconds(rows, row.tier) > BUDGETS.get(row.tier, math.inf):
+                return f"the new times exceed the budget of `{row.tier}`, so the gate fails if you commit them"
         return None
 
     def record_failure(self, name: str, commit: str) -> None:

@@ -35,15 +35,21 @@ has_debian_archive() {
   [ -n "${RUNBOOK_LAB_MIRROR:-}" ] || grep -qsx 'ID=debian' /etc/os-release
 }
 
-# Prints what tests/lifetimes needs and this machine lacks, or nothing.
-lack_for_lifetimes() {
+lack_for_namespaces() {
   if [ "$(id -u)" != 0 ]; then
     echo root
   elif ! unshare --mount --net --pid --fork --mount-proc true 2>/dev/null; then
     echo "namespaces, which a container only has with --privileged"
-  elif has_program python3 && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 15))'; then
-    echo "Python 3.15 or later"
   fi
+}
+
+# Prints what tests/gate/isolate needs and this machine lacks, or nothing.
+lack_for_isolation() { lack_for_namespaces | grep . || has_program ip || echo ip; }
+
+# Prints what tests/lifetimes needs and this machine lacks, or nothing.
+lack_for_lifetimes() {
+  lack_for_namespaces | grep . && return
+  ! has_program python3 || python3 -c 'import sys; sys.exit(sys.version_info < (3, 15))' || echo "Python 3.15 or later"
 }
 
 # Prints what the lab needs and this machine lacks, or nothing.

@@ -1,10 +1,12 @@
 """The ledger, in a small repository with the real conftest.py and scenarios that need no hosts."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 import ledger
@@ -12,6 +14,7 @@ import pytest
 from ledger import Ledger, LedgerError, Row, UnknownCommit
 
 COPIED = "tests/lab/conftest.py", "tests/lab/ledger.py", "tests/lab/pytest.ini", ".tools/release"
+GATE = ledger.BUDGETS["gate"]
 
 
 class Repository(Ledger):
@@ -68,7 +71,27 @@ def repo(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Repository:
 
 
 def test_the_real_ledger_fits_its_budgets() -> None:
-    ledger.check_budgets(Ledger().rows())
+    ledger.check_budgets(Ledger().committed_rows())
+
+
+def test_each_promise_has_its_scenario_in_the_gate() -> None:
+    def section(file: str, heading: str) -> str:
+        return (ledger.TOP / file).read_text().split(f"# {heading}\n")[1].split("\n#")[0]
+
+    promises = re.findall(r"^(\d+)\. ", section("docs/concepts/safety.md", "Promises"), re.MULTILINE)
+    table = re.findall(r"^\| (\d.*) \| (.*) \|$", section("tests/lab/README.md", "The promises"), re.MULTILINE)
+    assert promises
+    assert sorted(number for named, _ in table for number in re.findall(r"\d+", named)) == sorted(promises)
+
+    rows = Ledger().rows().values()
+    for named, cell in table:
+        tests = re.findall(r"`([^`]+)`", cell)
+        assert tests, named
+        for test in tests:
+            if test.endswith(".rs"):
+                assert "full_run" not in (ledger.TOP / test).read_text(), named
+            else:
+                assert {row.tier for row in rows if fnmatchcase(row.name, test)} == {"gate"}, f"{test}, for promise {named}"
 
 
 @pytest.mark.parametrize(("text", "error"), [
@@ -77,7 +100,7 @@ def test_the_real_ledger_fits_its_budgets() -> None:
     ("p::a soak 5 HEAD", ":1: expected"),
     ("p::a soak - -\np::a gate 5 -", ":2: p::a already has a row"),
     ("p::a gate - -", "no time for p::a"),
-    ("p::a gate 1000 -\np::b gate 1 -", "`gate` .* takes 1001 s"),
+    (f"p::a gate {GATE} -\np::b gate 1 -", f"`gate` .* takes {GATE + 1} s"),
     ("p::a release 21600 -\np::b release - -", "`release` .* takes 21700 s"),
 ])
 def test_a_bad_ledger_is_refused(text: str, error: str) -> None:
@@ -86,20 +109,22 @@ def test_a_bad_ledger_is_refused(text: str, error: str) -> None:
 
 
 @pytest.mark.parametrize(("old", "took", "retime", "new", "is_noted"), [
-    ("gate 20", 10, False, 10, False),
+    ("gate 20", 10, False, 20, False),
     ("gate 20", 30, False, 20, False),
-    ("gate 20", 5000, False, 20, True),
-    ("gate 20", 1000, True, 1000, False),
-    ("gate 20", 1001, True, 20, True),
+    ("gate 20", 10, True, 10, False),
+    ("gate 20", GATE, True, GATE, False),
+    ("gate 20", GATE + 1, True, GATE + 1, True),
+    ("release 20", 10, False, 10, False),
+    ("release 20", 30, False, 20, False),
+    ("release 20", 5000, False, 20, True),
     ("release -", 500, False, 500, False),
-    ("release -", 21601, False, None, True),
+    ("release -", 21601, False, 21601, True),
     ("soak -", 21601, False, 21601, False),
 ])
-def test_a_slow_pass_never_breaks_a_budget(repo: Repository, old: str, took: int, retime: bool, new: int | None, is_noted: bool) -> None:
+def test_a_pass_records_the_time_that_its_tier_counts(repo: Repository, old: str, took: int, retime: bool, new: int | None, is_noted: bool) -> None:
     repo.set_rows("# heading", f"p::a {old} - # why")
     assert bool(repo.record_pass("p::a", "abcdef12", took, retime)) == is_noted
     assert repo.path.read_text() == f"# heading\n{Row('p::a', old.split()[0], new, 'abcdef12', '# why')}\n"
-    ledger.check_budgets(repo.rows())
 
 
 def test_concurrent_passes_are_all_kept(repo: Repository) -> None:

@@ -234,12 +234,11 @@ async fn checks_connections() {
     assert_eq!(results.len(), endpoints.len());
 }
 
+/// Containers often have no IPv6, but the network namespace of a `server` test does.
+#[runbook_test::needs(server)]
 #[tokio::test]
 async fn checks_ipv6_connections() {
-    let Ok(listens) = std::net::TcpListener::bind("[::1]:0") else {
-        eprintln!("the control node has no IPv6");
-        return;
-    };
+    let listens = std::net::TcpListener::bind("[::1]:0").expect("this test needs IPv6 on loopback");
     let open = endpoint("::1", listens.local_addr().unwrap().port());
     let request = ProbeRequest { endpoints: vec![open.clone()], ..ProbeRequest::default() };
     let seen = facts(&Lab::local(), request).await.endpoints;
