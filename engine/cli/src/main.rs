@@ -19,6 +19,8 @@ mod args;
 mod bug_reports;
 mod command;
 mod help;
+#[cfg(test)]
+mod released_names;
 mod topics;
 mod ui;
 mod version;
@@ -99,27 +101,7 @@ fn parse(environment: &Environment) -> Result<Cli, u8> {
         return Err(print(&text).map_or_else(|failure| failure.code, |()| exit::OK));
     }
 
-    let commands = Cli::command();
-    let mut words = help::resolve(words, &commands, environment);
-    // These list without a subcommand, but `keys list` and `backups list` suggest that they need one.
-    if matches!(&words[..], [_, command, word, ..] if (command == "runs" || command == "schedule") && word == "list")
-    {
-        words.remove(2);
-    }
-    if let Some(name) = words.get(1).and_then(|word| word.to_str())
-        && commands.find_subcommand(name).is_none()
-        && help::shipped_names().any(|shipped| shipped == name)
-    {
-        let file = format!("{name}.etcdrb");
-        words.splice(1..2, ["exec".into(), file.into()]);
-    }
-    // Preparing the options of all commands would add a third to the start.
-    let is_named =
-        |command: &clap::Command| words.get(1).is_some_and(|word| word == command.get_name());
-    let commands = commands.mut_subcommands(|command| match is_named(&command) {
-        true => with_home_paths(help::arranged(command)),
-        false => command,
-    });
+    let (commands, words) = prepare_parser(words, environment);
     let matches = commands.try_get_matches_from(&words);
     if let Ok(matches) = &matches {
         tracing::debug!(name = matches.subcommand_name(), "command");
@@ -145,6 +127,35 @@ fn parse(environment: &Environment) -> Result<Cli, u8> {
         }
         if error.use_stderr() { exit::USAGE } else { exit::OK }
     })
+}
+
+/// The parser for this command line, and its words with all short forms written out.
+fn prepare_parser(
+    words: Vec<OsString>,
+    environment: &Environment,
+) -> (clap::Command, Vec<OsString>) {
+    let commands = Cli::command();
+    let mut words = help::resolve(words, &commands, environment);
+    // These list without a subcommand, but `keys list` and `backups list` suggest that they need one.
+    if matches!(&words[..], [_, command, word, ..] if (command == "runs" || command == "schedule") && word == "list")
+    {
+        words.remove(2);
+    }
+    if let Some(name) = words.get(1).and_then(|word| word.to_str())
+        && commands.find_subcommand(name).is_none()
+        && help::shipped_names().any(|shipped| shipped == name)
+    {
+        let file = format!("{name}.etcdrb");
+        words.splice(1..2, ["exec".into(), file.into()]);
+    }
+    // Preparing the options of all commands would add a third to the start.
+    let is_named =
+        |command: &clap::Command| words.get(1).is_some_and(|word| word == command.get_name());
+    let commands = commands.mut_subcommands(|command| match is_named(&command) {
+        true => with_home_paths(help::arranged(command)),
+        false => command,
+    });
+    (commands, words)
 }
 
 /// For a command line that can't be parsed.

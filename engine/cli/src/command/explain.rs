@@ -48,16 +48,7 @@ pub fn run(args: &ExplainArgs, context: &Context) -> CommandResult {
     if let Some(summary) = log::read_pasted(&word) {
         return log::explain(&summary);
     }
-    // `restore` is both a runbook and a verb.
-    let mut entries: Vec<_> = jobs_named(&word).iter().map(Job::explain).collect();
-    entries.extend(explain(&word).or_else(|| topics::explain(&word)));
-    let mut text = entries.join("\n");
-    // `other-cluster` is both an override and a finding.
-    let mut found = finding(&word);
-    if text.is_empty() && found.is_empty() {
-        found = log_line(&word);
-    }
-    text.extend(found.iter().map(|(heading, meaning)| topics::entry(heading, meaning)));
+    let mut text = built_in(&word);
     if text.is_empty() {
         text = own_guards(&word, &context.environment.runbook_path);
     }
@@ -69,6 +60,21 @@ pub fn run(args: &ExplainArgs, context: &Context) -> CommandResult {
     }
     print(&text)?;
     Ok(exit::OK)
+}
+
+/// The explanation of a word that runbook itself defines. Empty if there is none.
+pub fn built_in(word: &str) -> String {
+    // `restore` is both a runbook and a verb.
+    let mut entries: Vec<_> = jobs_named(word).iter().map(Job::explain).collect();
+    entries.extend(explain(word).or_else(|| topics::explain(word)));
+    let mut text = entries.join("\n");
+    // `other-cluster` is both an override and a finding.
+    let mut found = finding(word);
+    if text.is_empty() && found.is_empty() {
+        found = log_line(word);
+    }
+    text.extend(found.iter().map(|(heading, meaning)| topics::entry(heading, meaning)));
+    text
 }
 
 /// The guards with this name in the runbooks and libraries of the working directory and RUNBOOK_PATH.

@@ -10,7 +10,7 @@ mod check;
 mod completions;
 mod csr;
 mod exec;
-mod explain;
+pub mod explain;
 mod fmt;
 mod inventory;
 mod keys;
