@@ -18,7 +18,6 @@ const UNKNOWN_PID: u32 = 0;
 
 /// Updates the facts about a host as if the action had succeeded there. Facts that were never
 /// requested stay unknown.
-#[expect(clippy::too_many_lines, reason = "one arm for each action")]
 pub fn apply(host: &mut HostFacts, action: &Action) {
     match action {
         Action::User { name, .. } => host.users.extend([(name.clone(), true)]),
