@@ -1,6 +1,6 @@
 //! Every diagnostic as an operator sees it, compared with golden files.
 //!
-//! `UPDATE=1 cargo test -p runbook-dsl` rewrites them. Review the changes before you commit them.
+//! Running these tests with `UPDATE=1` rewrites them. Review the changes before you commit them.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
