@@ -48,6 +48,44 @@ pub async fn observe<W: Observe + ?Sized>(
     forks: usize,
 ) -> View {
     let semaphore = Arc::new(Semaphore::new(forks.max(1)));
+    let mut view = query_all(world, needs, specs, &semaphore).await;
+
+    // Only now: asking a member may have fetched the certificate from its host.
+    describe_client_certificate(&**world, needs, &mut view);
+    explain_silences(world, needs, &mut view, &semaphore).await;
+    read_votes(&**world, &mut view, needs.votes).await;
+    // Boxed, because it holds a query of a member, which is a large future.
+    Box::pin(await_election_timeout(world, needs, &mut view)).await;
+    align_indexes(world, &mut view, SETTLED_LAG).await;
+    align_hashes(world, needs.query, &mut view).await;
+    check_peer_certificates(&**world, &mut view, false);
+    // The hosts' tests don't depend on the data, so they run while it is read.
+    let inspection = (!needs.inspected.is_empty()).then(|| {
+        let hosts = needs.inspected.iter().cloned().collect();
+        PendingInspection::start(world, &view, hosts, needs.ignores_test_cache)
+    });
+    read_contents(world, needs, &mut view).await;
+    Box::pin(read_copies(world, &mut view, needs)).await;
+    let mut listed = view.cluster.membership().into_iter().flatten();
+    if needs.peer_reports && !listed.all(|member| is_accounted_for(member, &view)) {
+        view.peer_reports = Box::pin(peer_reports(&**world, &view)).await;
+    }
+    if needs.further_answers {
+        view.further_answers = Box::pin(further_answers(world, &view)).await;
+    }
+    if let Some(inspection) = inspection {
+        inspection.finish(&**world, &mut view).await;
+    }
+    view
+}
+
+/// The first round: probes the hosts, queries the members and reads the snapshots, all at once.
+async fn query_all<W: Observe + ?Sized>(
+    world: &Arc<W>,
+    needs: &Needs,
+    specs: &BTreeMap<HostName, MemberSpec>,
+    semaphore: &Arc<Semaphore>,
+) -> View {
     let mut tasks = JoinSet::new();
     for (host, request) in host_requests(&**world, needs, specs) {
         let world = world.clone();
@@ -77,6 +115,7 @@ pub async fn observe<W: Observe + ?Sized>(
             QueryResult::Snapshot(path.into(), Box::new(facts))
         });
     }
+
     let mut view = View {
         specs: specs.clone(),
         cluster: ClusterView::default(),
@@ -102,32 +141,6 @@ pub async fn observe<W: Observe + ?Sized>(
                 }
             }
         }
-    }
-    // Only now: asking a member may have fetched the certificate from its host.
-    describe_client_certificate(&**world, needs, &mut view);
-    explain_silences(world, needs, &mut view, &semaphore).await;
-    read_votes(&**world, &mut view, needs.votes).await;
-    // Boxed, because it holds a query of a member, which is a large future.
-    Box::pin(await_election_timeout(world, needs, &mut view)).await;
-    align_indexes(world, &mut view, SETTLED_LAG).await;
-    align_hashes(world, needs.query, &mut view).await;
-    check_peer_certificates(&**world, &mut view, false);
-    // The hosts' tests don't depend on the data, so they run while it is read.
-    let inspection = (!needs.inspected.is_empty()).then(|| {
-        let hosts = needs.inspected.iter().cloned().collect();
-        PendingInspection::start(world, &view, hosts, needs.ignores_test_cache)
-    });
-    read_contents(world, needs, &mut view).await;
-    Box::pin(read_copies(world, &mut view, needs)).await;
-    let mut listed = view.cluster.membership().into_iter().flatten();
-    if needs.peer_reports && !listed.all(|member| is_accounted_for(member, &view)) {
-        view.peer_reports = Box::pin(peer_reports(&**world, &view)).await;
-    }
-    if needs.further_answers {
-        view.further_answers = Box::pin(further_answers(world, &view)).await;
-    }
-    if let Some(inspection) = inspection {
-        inspection.finish(&**world, &mut view).await;
     }
     view
 }

@@ -120,7 +120,6 @@ async fn call_cluster(
 }
 
 /// Carries out an action that takes no time.
-#[expect(clippy::too_many_lines, reason = "one arm for each action")]
 fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> ActionResult {
     let host = model.hosts.get_mut(name).ok_or("no such host")?;
     match action {

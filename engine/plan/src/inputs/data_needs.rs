@@ -18,11 +18,14 @@ pub(crate) fn may_lose_data(runbook: &CheckedRunbook) -> bool {
 
 pub(crate) fn of(request: &Request<'_>) -> Needs {
     let runbook = request.checked;
-    let mut needs = Needs::default();
-    needs.leases = uses(runbook, Verb::Restore);
-    needs.further_answers = uses(runbook, Verb::Restore) || uses(runbook, Verb::RemoveMember);
-    needs.peer_reports = uses(runbook, Verb::RemoveMember)
-        || !crate::walk::arguments_of(runbook, runbook_dsl::catalogue::Function::Lost).is_empty();
+    let mut needs = Needs {
+        leases: uses(runbook, Verb::Restore),
+        further_answers: uses(runbook, Verb::Restore) || uses(runbook, Verb::RemoveMember),
+        peer_reports: uses(runbook, Verb::RemoveMember)
+            || !crate::walk::arguments_of(runbook, runbook_dsl::catalogue::Function::Lost)
+                .is_empty(),
+        ..Needs::default()
+    };
     if uses(runbook, Verb::Restore) {
         needs.copies = CopySearch::Complete;
     }

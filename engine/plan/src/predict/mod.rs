@@ -69,6 +69,7 @@ impl Prediction {
     }
 
     /// Applies an action on a host.
+    #[expect(clippy::too_many_lines, reason = "one arm for each action")]
     pub(crate) fn apply(&mut self, host: &HostName, action: &Action) {
         match action {
             Action::SaveSnapshot { dest, .. } | Action::Download { dest, .. } => {

@@ -148,7 +148,7 @@ impl Damage {
         let id = data(model, name).as_ref().unwrap().member_id;
         match self {
             Self::Learner => {
-                drop(model.member_add(name, &["https://10.0.0.99:2380".to_owned()], true).unwrap())
+                model.member_add(name, &["https://10.0.0.99:2380".to_owned()], true).unwrap();
             }
             Self::Removed => model.member_remove(other, id).unwrap(),
             Self::Alarm => {

@@ -101,24 +101,21 @@ impl OrderExecutor<'_> {
             let recovered = async { recovered.await.map_err(|error| error.to_string()) };
             save_from_disk(spec, destination, recovered).await
         };
-        match self.deadline.within(saving).await {
-            Some(Ok(saved)) => {
-                let outcome = self.note_saved(destination, &saved);
-                faults.extend(self.report_gaps(&saved.manifest, planned));
-                if purpose.is_routine() {
-                    return match Box::pin(report_faults(path, saved, faults)).await {
-                        Some(why) => failed(why),
-                        None => outcome,
-                    };
-                }
-                // A safety backup must not stop its run, which may be the cure.
-                faults.extend(saved.manifest.describe_losses(None));
-                faults.into_iter().for_each(|fault| self.warn(fault));
-                outcome
-            }
-            Some(Err(error)) => failed(format!("{error}: {}", error.help())),
-            None => failed(self.time_limit_text()),
+        let saved = match self.deadline.within(saving).await {
+            Some(Ok(saved)) => saved,
+            Some(Err(error)) => return failed(format!("{error}: {}", error.help())),
+            None => return failed(self.time_limit_text()),
+        };
+
+        let outcome = self.note_saved(destination, &saved);
+        faults.extend(self.report_gaps(&saved.manifest, planned));
+        if purpose.is_routine() {
+            return Box::pin(report_faults(path, saved, faults)).await.map_or(outcome, failed);
         }
+        // A safety backup must not stop its run, which may be the cure.
+        faults.extend(saved.manifest.describe_losses(None));
+        faults.into_iter().for_each(|fault| self.warn(fault));
+        outcome
     }
 
     /// Warns about the missing keys that the plan couldn't know of, and returns the ones that are faults.
