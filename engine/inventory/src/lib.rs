@@ -48,7 +48,7 @@ pub use facts::{FACTS_PROGRAM, Facts};
 pub use files::{FileError, InventoryFiles, PathKind, ScriptOutput};
 pub use hooks::HookFile;
 pub use inventory::{Defaults, Disagreement, Inventory};
-pub use jinja::add_ansible_to;
+pub use jinja::{NOT_A_BOOLEAN, add_ansible_to};
 pub use load::{InventorySpec, load, load_in};
 pub use member::{BackupSettings, VARIABLES};
 pub use pattern::{PatternError, matches_glob};

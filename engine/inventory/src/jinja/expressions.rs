@@ -251,7 +251,7 @@ impl<'a> Interpreter<'a> {
 
     fn test(&mut self, test: &'a Test<'a>) -> Outcome {
         let value = self.choosing(|this| this.eval(&test.expr))?;
-        if matches!(test.name, "escaped" | "safe") && test.args.is_empty() {
+        if test.name == "escaped" && test.args.is_empty() {
             return match (&test.expr, value.defined()?) {
                 (Expr::Filter(filter), _) if is_escaping(filter) => Ok(true.into()),
                 (_, Value::Text(_)) if self.has_escaped => {

@@ -11,6 +11,10 @@ use super::{
     unsupported,
 };
 
+/// Why `bool` refuses a value. It never quotes the value, so a template with secrets may show it.
+pub const NOT_A_BOOLEAN: &str = "`bool` only takes true, yes, on, 1, false, no, off, 0 and empty \
+    values; correct the value, or write `VALUE is truthy` to test whether it is set";
+
 pub fn add_ansible_to(environment: &mut Environment<'_>) {
     environment.add_filter("bool", to_bool);
     for name in ANSIBLE_FILTERS.split(' ') {
@@ -38,14 +42,18 @@ pub fn add_ansible_to(environment: &mut Environment<'_>) {
     });
 }
 
-/// Ansible's words for false are false. Ansible has deprecated the filter for values that aren't its
-/// words, and templates of earlier releases rely on minijinja's answer for them.
+/// Gives Ansible's value, or an error. Ansible has deprecated the filter for values such as `y` and
+/// `2`, and makes them false, which is the opposite of what they are in a condition.
 fn to_bool(state: &State<'_, '_>, value: &Foreign) -> Result<bool, Error> {
-    let word = value.as_str().map(str::to_lowercase);
-    if matches!(word.as_deref(), Some("false" | "no" | "off" | "0")) {
+    if !minijinja::filters::bool(state, value)? {
         return Ok(false);
     }
-    minijinja::filters::bool(state, value)
+    match value.as_str().map(str::to_lowercase).as_deref() {
+        Some("true" | "yes" | "on" | "1") => Ok(true),
+        Some("false" | "no" | "off" | "0") => Ok(false),
+        None if value.kind() == ValueKind::Bool || *value == Foreign::from(1) => Ok(true),
+        _ => Err(Error::new(ErrorKind::InvalidOperation, NOT_A_BOOLEAN)),
+    }
 }
 
 /// For any other name, minijinja calls the mapping's value of that name, which may be a macro.

@@ -6,7 +6,6 @@
 
 mod arguments;
 mod budget;
-mod delegated;
 mod expressions;
 mod filters;
 mod for_minijinja;
@@ -26,7 +25,7 @@ use std::rc::Rc;
 
 pub use arguments::Arguments;
 pub use budget::Budget;
-pub use for_minijinja::add_ansible_to;
+pub use for_minijinja::{NOT_A_BOOLEAN, add_ansible_to};
 pub use statements::render;
 pub use value::{Names, Value};
 
@@ -83,7 +82,21 @@ pub fn invalid<T>(why: impl Into<String>) -> Outcome<T> {
 }
 
 pub fn unknown<T>(kind: &str, name: &str) -> Outcome<T> {
-    Err(Fault::Unsupported(format!("{kind} {name} is unknown")))
+    let advice = ansible_equivalent(kind, name).map(|other| format!(": write {other}"));
+    Err(Fault::Unsupported(format!("{kind} {name} is unknown{}", advice.unwrap_or_default())))
+}
+
+/// A runbook's templates have these names from minijinja, so authors try them in inventories, too.
+fn ansible_equivalent(kind: &str, name: &str) -> Option<&'static str> {
+    Some(match (kind, name) {
+        ("filter", "chain") => "`LIST + LIST`, or `MAPPING | combine(MAPPING)`",
+        ("filter", "lines") => "`TEXT.splitlines()`",
+        ("test", "startingwith") => "`TEXT.startswith('abc')`, or the test `match('abc')`",
+        ("test", "endingwith") => "`TEXT.endswith('abc')`, or the test `search('abc$')`",
+        ("test", "int") => "`integer`",
+        ("test", "safe") => "`escaped`",
+        _ => return None,
+    })
 }
 
 pub fn unsupported<T>(what: &str) -> Outcome<T> {

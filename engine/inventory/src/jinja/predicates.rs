@@ -6,8 +6,8 @@ use minijinja::machinery::ast::BinOpKind as Operator;
 
 use super::operators::{binary, contains, equal};
 use super::{
-    Arguments, Budget, Outcome, Value, delegated, filters, invalid, or_undefined, regexes,
-    short_name, text_methods, unknown,
+    Arguments, Budget, Outcome, Value, filters, invalid, or_undefined, regexes, short_name,
+    text_methods, unknown,
 };
 
 pub fn apply(name: &str, value: &Value, mut arguments: Arguments, budget: &Budget) -> Outcome {
@@ -55,7 +55,7 @@ fn holds(name: &str, value: &Value, arguments: &mut Arguments, budget: &Budget) 
 }
 
 fn exists(name: &str) -> bool {
-    matches!(name, "defined" | "undefined" | "escaped" | "safe")
+    matches!(name, "defined" | "undefined" | "escaped")
         || comparison(name).is_some()
         || named(name).is_some()
 }
@@ -66,7 +66,7 @@ fn named(name: &str) -> Option<Predicate> {
         "boolean" => |v, _, _| Ok(matches!(v, Value::Bool(_))),
         "true" => |v, _, _| Ok(matches!(v, Value::Bool(true))),
         "false" => |v, _, _| Ok(matches!(v, Value::Bool(false))),
-        "integer" | "int" => |v, _, _| Ok(matches!(v, Value::Int(_))),
+        "integer" => |v, _, _| Ok(matches!(v, Value::Int(_))),
         "float" => |v, _, _| Ok(matches!(v, Value::Float(_))),
         "number" => |v, _, _| Ok(v.is_number()),
         "string" => |v, _, _| Ok(v.text().is_ok()),
@@ -93,8 +93,6 @@ fn named(name: &str) -> Option<Predicate> {
         "version" | "version_compare" => version,
         "filter" => |v, _, _| Ok(filters::exists(short_name(v.text()?))),
         "test" => |v, _, _| Ok(exists(short_name(v.text()?))),
-        "startingwith" => |v, a, _| delegated::test("startingwith", v, a),
-        "endingwith" => |v, a, _| delegated::test("endingwith", v, a),
         _ => return None,
     })
 }

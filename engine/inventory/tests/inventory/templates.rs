@@ -72,20 +72,27 @@ fn count_of_a_list_names_an_alternative_that_works() {
 }
 
 #[test]
-fn filters_and_tests_of_minijinja_still_work() {
-    for (expression, expected) in [
-        ("text | lines", json!(["one", "two"])),
-        ("[1] | chain([2], range(1)) | list", json!([1, 2, 0])),
-        ("({'a': 1} | chain({'b': 2})).b", json!(2)),
-        ("text is startingwith 'on'", json!(true)),
-        ("text | lines | select('endingwith', 'o')", json!(["two"])),
-        ("[1 is int, text is int, text is safe]", json!([true, false, false])),
-        ("typo | lines | default(1)", json!(1)),
-    ] {
-        let host = json!({"text": "one\ntwo\n", "x": format!("{{{{ {expression} }}}}")});
+fn a_name_that_only_minijinja_has_is_refused_with_ansibles_equivalent() {
+    let value = |expression: &str| {
+        let host = json!({"text": "one\ntwo", "x": format!("{{{{ {expression} }}}}")});
         let text = json!({"all": {"hosts": {"h": host}}}).to_string();
-        let found = read("hosts.yml", text.as_bytes()).unwrap().value(&HostName::new("h"), "x");
-        assert_eq!(found.unwrap().unwrap().value, expected, "{expression}");
+        read("hosts.yml", text.as_bytes()).unwrap().value(&HostName::new("h"), "x")
+    };
+    for (refused, advice, equivalent) in [
+        ("text | lines", "splitlines()", "text.splitlines() == ['one', 'two']"),
+        ("typo | lines | default(1)", "splitlines()", "typo.splitlines() | default(true)"),
+        ("[1] | chain([2])", "LIST + LIST", "[1] + [2] == [1, 2]"),
+        ("{} | chain({'b': 2})", "combine(", "({} | combine({'b': 2})).b == 2"),
+        ("text is startingwith 'on'", "startswith(", "text.startswith('on')"),
+        ("[text] | select('startingwith', 'on')", "match(", "text is match('on')"),
+        ("text is endingwith 'wo'", "endswith(", "text.endswith('wo')"),
+        ("[text] | select('endingwith', 'wo')", "search(", "text is search('wo$')"),
+        ("1 is int", "`integer`", "1 is integer"),
+        ("text is safe", "`escaped`", "text | safe is escaped"),
+    ] {
+        let message = value(refused).unwrap_err().to_string();
+        assert!(message.contains("is unknown: write") && message.contains(advice), "{message}");
+        assert_eq!(value(equivalent).unwrap().unwrap().value, true, "{equivalent}");
     }
 }
 
@@ -114,7 +121,6 @@ fn every_way_to_grow_meets_the_budget() {
         &repeated("'aa'", "n.a | regex_replace('a', n.a)"),
         &repeated("'abc'", "n.a | join(n.a)"),
         &repeated("[1, 2]", "n.a | product(n.a)"),
-        &repeated("[1]", "n.a | chain(n.a)"),
         r"{{ ('a' * 99) is search('^(a|aa)*\1(?=b)') }}",
         "{{ 'a' * 10 ** 12 }}",
         "{{ [1] * 10 ** 12 }}",

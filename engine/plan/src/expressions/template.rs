@@ -11,6 +11,7 @@ use runbook_dsl::catalogue::{HostFact, Type, Verb};
 use runbook_dsl::checked::{ALL_HOSTS, EACH_HOST};
 use runbook_dsl::checked::{Call, CheckedRunbook};
 use runbook_etcd::environment_file;
+use runbook_inventory::NOT_A_BOOLEAN;
 use runbook_model::action::FileContent;
 use runbook_model::condition::{HostValue, Reading};
 use runbook_model::host::{HostName, MemberSpec};
@@ -271,9 +272,11 @@ pub(crate) fn render_secret(
     for (name, secret) in secrets {
         values.insert(name.clone(), secret.text.expose().into());
     }
-    // The details of an error may quote a value.
-    let text = render_text(name, &file.template, &values)
-        .map_err(|e| failure(name, host, error_text(&e, None)))?;
+    let text = render_text(name, &file.template, &values).map_err(|error| {
+        // Other details may quote a value.
+        let detail = error.detail().filter(|detail| *detail == NOT_A_BOOLEAN);
+        failure(name, host, error_text(&error, detail))
+    })?;
     if text.len() as u64 > SIZE_LIMIT {
         let why = format!(
             "a file with secrets can have at most {SIZE_LIMIT} bytes; move them to a file of their own"
@@ -375,8 +378,12 @@ mod tests {
     fn has_the_filters_of_ansible_and_the_methods_of_python() {
         let values = json!({"url": "https://a:2379", "names": ["b", "a"], "m": {"k": [1, true]}});
         for (expression, expected) in [
-            ("['false', 'No', 'off', '0', '', 0] | map('bool') | select | list | length", "0"),
-            ("['true', 'yes', 'on', '1', 'a', 2] | map('bool') | reject | list | length", "0"),
+            ("['false', 'No', 'off', '0', false, 0] | map('bool') | select | list | length", "0"),
+            ("['', none, [], {}, 0.0] | map('bool') | select | list | length", "0"),
+            (
+                "['true', 'Yes', 'on', '1', true, 1, 1.0] | map('bool') | reject | list | length",
+                "0",
+            ),
             (r"url | regex_replace('^.*//(.*):.*$', '\\1')", "a"),
             ("names | map('regex_replace', '$', ':1') | join(',')", "b:1,a:1"),
             ("m | to_json", r#"{"k": [1, true]}"#),
@@ -410,6 +417,31 @@ mod tests {
             let text = render_with(&format!("{{{{ {wrong} }}}}"), values.clone());
             assert!(text.unwrap_err().to_string().contains("line 1"), "{wrong}");
         }
+    }
+
+    #[test]
+    fn bool_refuses_values_that_are_not_booleans() {
+        let expected = format!("{NOT_A_BOOLEAN} (line 2)");
+        for value in [json!("y"), json!("n"), json!(" yes"), json!(2), json!(0.5), json!([1])] {
+            for text in ["\n{{ v | bool }}", "\n{{ [v] | map('bool') | list }}"] {
+                let error = render_with(text, json!({"v": value})).unwrap_err().to_string();
+                assert!(error.contains(&expected), "{value}: {error}");
+            }
+        }
+        assert!(render_with("{{ typo | bool }}", json!({})).is_err());
+    }
+
+    #[test]
+    fn bool_explains_its_refusal_without_quoting_a_secret() {
+        let file = SecretFile {
+            template: "{{ password | bool }}".to_owned(),
+            values: Map::new(),
+            secrets: BTreeMap::new(),
+            text: None,
+        };
+        let secrets = BTreeMap::from([("password".to_owned(), Secret::new("password", "canary"))]);
+        let error = render_secret("t.j2", &file, "h1", &secrets).err().unwrap().kind.to_string();
+        assert!(error.contains(NOT_A_BOOLEAN) && !error.contains("canary"), "{error}");
     }
 
     #[test]

@@ -6,8 +6,7 @@ mod numbers;
 mod texts;
 
 use super::{
-    Arguments, Budget, Outcome, Surroundings, Value, delegated, invalid, or_undefined, short_name,
-    unknown,
+    Arguments, Budget, Outcome, Surroundings, Value, invalid, or_undefined, short_name, unknown,
 };
 
 /// One use of a filter.
@@ -47,11 +46,7 @@ pub fn apply(
 
 fn named(name: &str) -> Option<Filter> {
     let tables = [texts::named, numbers::named, lists::named, mappings::named];
-    match name {
-        "chain" => Some(|v, c| delegated::filter("chain", v, &mut c.arguments)),
-        "lines" => Some(|v, c| delegated::filter("lines", v, &mut c.arguments)),
-        _ => tables.iter().find_map(|named| named(name)),
-    }
+    tables.iter().find_map(|named| named(name))
 }
 
 pub fn exists(name: &str) -> bool {
