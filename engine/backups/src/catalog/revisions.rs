@@ -18,7 +18,7 @@ use crate::manifest::Manifest;
 use crate::names::revision_of;
 use crate::plain_snapshot::PlainSnapshot;
 
-/// It has its own version, so that releases that don't know it ignore it.
+/// Where the range of revisions in a backup begins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RevisionRecord {
     pub format: u32,

@@ -21,7 +21,7 @@ use crate::manifest::Manifest;
 const MULTIPLIER: u32 = 0x0100_0193;
 
 /// Covers the keys and values that etcd's HashKV covers. Unlike HashKV, one pass over a snapshot gives
-/// it for two revisions. It has its own version, so that releases that don't know it ignore it.
+/// it for two revisions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContentRecord {
     pub format: u32,

@@ -1,7 +1,6 @@
 //! What only the manifests of earlier releases need. Those of 0.3 have no notes, those before it no
 //! timeline, and those of the first release no machines.
 
-use runbook_model::backup_name::KEY_RESTORE_MARK;
 use runbook_snapshot::KeyHistory;
 
 use super::lines::{Line, shares};
@@ -14,6 +13,9 @@ use crate::store::Store;
 
 /// `prune` compares larger snapshots by their manifests alone.
 const UNPACKED_BYTES: u64 = 64 << 20;
+
+/// Releases without notes put this into the ID of every run that restored keys.
+const KEY_RESTORE_MARK: &str = "-restore-keys";
 
 /// Adds backups without machines by their cluster id, or else by their addresses.
 pub(super) fn add_by_address<'a>(lines: &mut Vec<Line<'a>>, old: Vec<&'a Backup>) {

@@ -73,7 +73,7 @@ impl KnownMembers {
     }
 }
 
-/// What such a job adds to a manifest. It has its own version, so that earlier releases ignore it.
+/// What such a job adds to a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRecord {
     format: u32,

@@ -17,8 +17,7 @@ use super::witnesses::{Continuity, Witnesses};
 use crate::listing::Listing;
 use crate::manifest::Manifest;
 
-/// A backup's place in its timeline. It has its own version, so that releases that don't know it
-/// still restore the backup.
+/// A backup's place in its timeline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimelineRecord {
     pub format: u32,
@@ -31,7 +30,7 @@ pub struct TimelineRecord {
     pub witnesses: Witnesses,
 }
 
-/// Like the timeline, they have their own version. Release 0.3 would refuse a newer timeline.
+/// Why a backup was taken, and what was known about its cluster then.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupNotes {
     pub format: u32,

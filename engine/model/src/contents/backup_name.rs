@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 const RUN_PREFIX: &str = "run=";
-pub const KEY_RESTORE_MARK: &str = "-restore-keys";
 
 /// A backup in the cluster's store, as a parameter names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,15 +27,6 @@ impl Wanted {
     /// Whether the operator has left the choice to `runbook`.
     pub const fn is_latest(&self) -> bool {
         matches!(self, Self::Latest | Self::KeySource)
-    }
-}
-
-/// The name of a runbook that restores keys, as the IDs of its runs have it. By this, the `prune`
-/// of an earlier release knows the backup that an undo needs.
-pub fn key_restore_name(runbook: &str) -> String {
-    match format!("-{runbook}").ends_with(KEY_RESTORE_MARK) {
-        true => runbook.to_owned(),
-        false => format!("{runbook}{KEY_RESTORE_MARK}"),
     }
 }
 

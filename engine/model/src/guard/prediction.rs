@@ -7,8 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{Guard, Verdict};
 use crate::view::View;
 
-// Plans store a verdict's basis as these words, and earlier releases read them. They are a format,
-// so they can't be reworded.
+// Plans store a verdict's basis as these words. Stored plans must stay readable, so the words
+// can't be changed.
 const PREDICTED: &str = "by then: ";
 const EXPECTED: &str = "expected: ";
 pub const CHECKED_LATER: &str = "decided during the run";

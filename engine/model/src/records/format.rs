@@ -32,13 +32,13 @@ impl Format {
     pub const JOURNAL: Self = Self::of_file(5);
     /// A backup's manifest, and the record of pruned backups.
     pub const MANIFEST: Self = Self::of_file(2);
-    /// The timeline in a manifest. A restore doesn't need it, so earlier releases ignore it.
+    /// The timeline in a manifest.
     pub const TIMELINE: Self = Self::of_file(1);
-    /// The notes in a manifest, which earlier releases ignore as well.
+    /// The notes in a manifest.
     pub const BACKUP_NOTES: Self = Self::of_file(1);
-    /// The checksum of the records in a manifest, which earlier releases ignore as well.
+    /// The checksum of the records in a manifest.
     pub const BACKUP_CONTENT: Self = Self::of_file(1);
-    /// The range of revisions in a manifest, which earlier releases ignore as well.
+    /// The range of revisions in a manifest.
     pub const BACKUP_REVISIONS: Self = Self::of_file(1);
     /// The kinds of secrets in a manifest, and the keys that its backup lacks.
     pub const BACKUP_SECRET_KINDS: Self = Self::of_file(2);

@@ -1,7 +1,7 @@
 //! Reasons that code decides by, and that plans and journals store as a sentence.
 //!
-//! The sentence is parsed once, when a file is read. Earlier releases read it too, so the words that
-//! tell the variants apart are a format, and can't be reworded.
+//! The sentence is parsed once, when a file is read. Stored files must stay readable, so the words
+//! that tell the variants apart are a format, and can't be reworded.
 
 use std::fmt;
 

@@ -11,7 +11,6 @@ use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::{CheckedRunbook, Parameter};
 use runbook_inventory::{Arguments, Inventory, Overrides};
 use runbook_model::advice::command::BACKUPS;
-use runbook_model::backup_name::key_restore_name;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_model::view::SnapshotFacts;
@@ -174,8 +173,6 @@ impl Inputs {
             // A dry run always gives the same plan.
             run: if dry || context.environment.dry_run_time_s.is_some() {
                 DRY_RUN.to_owned()
-            } else if runbook_plan::restores_keys(&checked) {
-                run_id(&key_restore_name(checked.name()), context)
             } else {
                 run_id(checked.name(), context)
             },
