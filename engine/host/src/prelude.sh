@@ -7,6 +7,7 @@ unset ENV BASH_ENV CDPATH LANGUAGE
 umask 022
 NL='
 '
+ELF_FILES=
 
 # Starts a frame with a tag and arguments, which must be our own words and never data.
 frame() { printf '\n%s %s\n' "$N" "$*"; }
@@ -126,6 +127,24 @@ is_binary() {
   [ -f "$1" ] && [ -x "$1" ] || return 1
   if [ -L "$1" ]; then case $(readlink -f -- "$1") in */snap) return 1 ;; esac; fi
   [ -r "$1" ] || return 0
+  case $ELF_FILES in *"$NL$1$NL"*) return 0 ;; esac
   { ib_magic=$(head -c 4 -- "$1"); } 2>/dev/null
   case $ib_magic in ?ELF) ;; *) return 1 ;; esac
+}
+
+# note_binaries FILE...: reads these files for `is_binary` with one program. If any of them isn't a
+# binary, none is noted, because a short file shifts the bytes of the later ones.
+note_binaries() {
+  nb_files=$NL nb_pattern=''
+  for nb_file; do
+    shift
+    case $nb_file in *"$NL"*) continue ;; esac
+    if [ ! -f "$nb_file" ] || [ ! -r "$nb_file" ]; then continue; fi
+    set -- "$@" "$nb_file"
+    nb_files=$nb_files$nb_file$NL nb_pattern="$nb_pattern?ELF"
+  done
+  [ $# -gt 0 ] || return 0
+  { nb_magics=$(head -q -c 4 -- "$@"); } 2>/dev/null
+  # shellcheck disable=SC2254 # It is a pattern.
+  case $nb_magics in $nb_pattern) ELF_FILES=$nb_files ;; esac
 }

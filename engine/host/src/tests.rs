@@ -64,3 +64,65 @@ fn sends_only_what_has_changed_and_everything_without_cmp() {
         assert_eq!(output.len() < 60_000, has_cmp, "{size}");
     }
 }
+
+/// Runs the commands in `dir`, after the prelude, and returns what they print.
+fn output_in(dir: &tempfile::TempDir, commands: &str) -> String {
+    let script = [super::PRELUDE, commands].concat();
+    let output =
+        std::process::Command::new("/bin/sh").args(["-c", &script]).current_dir(dir).output();
+    String::from_utf8(output.unwrap().stdout).unwrap()
+}
+
+#[test]
+fn reading_several_files_at_once_takes_no_script_for_a_binary() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = r"
+        printf '\177ELF' | tee a 'b *' >'c
+script'
+        printf '#!/bin/sh' >script; printf '\177E' >short; printf LF >rest; : >empty; mkfifo pipe
+        chmod +x ./*";
+    output_in(&dir, files);
+    let noted = ["a script", "short rest a", "empty a", "pipe a", "a 'c\nscript'", "'b *' a", ""];
+    for noted in noted {
+        let commands = format!(
+            "note_binaries {noted}\nfor file in a 'b *' script short rest empty pipe; do ! is_binary \"$file\" || echo \"$file\"; done"
+        );
+        assert_eq!(output_in(&dir, &commands), "a\nb *\n", "{noted}");
+    }
+    let without_head = "note_binaries 'b *' a\nhead() { :; }\nis_binary a && echo noted";
+    assert_eq!(output_in(&dir, without_head), "noted\n");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_pair_that_is_loaded_with_a_ca_is_blamed_for_its_own_fault() {
+    let dir = tempfile::tempdir().unwrap();
+    // Like etcd, it gets the certificate, the key and the CA as descriptors.
+    let etcd = r#"#!/bin/sh
+        case $* in --version) echo 'etcd Version: 3.5.16' && exit ;; *-ca-file*) ca=/proc/self/fd/8 ;; esac
+        if grep -q bad /proc/self/fd/6 /proc/self/fd/7 $ca; then echo 'x509: bad'; else echo 'listen unix none'; fi"#;
+    std::fs::write(dir.path().join("etcd"), etcd).unwrap();
+    let libraries =
+        [include_str!("inspect/inspect.sh"), include_str!("inspect/tls_files.sh")].concat();
+    for (bad, blamed) in [
+        ("server.crt", Some("server.crt")),
+        ("peer.crt", Some("peer.crt")),
+        ("peer.key peer-ca.crt", Some("peer.crt")),
+        ("ca.crt", Some("ca.crt")),
+        ("peer-ca.crt", Some("peer-ca.crt")),
+        ("", None),
+    ] {
+        let commands = format!(
+            "{libraries}
+            echo good | tee server.crt server.key peer.crt peer.key ca.crt >peer-ca.crt
+            for file in {bad}; do echo bad >$file; done
+            cp etcd loader && chmod +x loader && exec 9<loader
+            (test_loading server.crt server.key peer.crt peer.key ca.crt '' peer-ca.crt ''); echo \" $?\""
+        );
+        let expected = match blamed {
+            Some(file) => format!("etcd can't load {file}: x509: bad 1\n"),
+            None => " 0\n".to_owned(),
+        };
+        assert_eq!(output_in(&dir, &commands), expected, "{bad}");
+    }
+}

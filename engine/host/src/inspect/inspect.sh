@@ -65,6 +65,13 @@ act_as_process() {
   AS="setpriv --reuid $uid --regid $gid --groups $gid$groups"
 }
 
+# run_script_as SCRIPT ARGUMENT...: runs it with the rights of AS. Only other rights need another shell.
+run_script_as() {
+  script=$1
+  shift
+  if [ -n "$AS" ]; then $AS sh -c "$script" sh "$@"; else (eval "$script"); fi
+}
+
 act_as_next_user() {
   case $NEXT_USER in
     '' | "$uid") ;;
@@ -90,7 +97,7 @@ locate_file() {
 
 # try_files BASE DATA_DIR WAL_DIR FILE...: the paths are below the working directory, whose name is BASE.
 try_files() {
-  $AS sh -c '
+  run_script_as '
     base=$1 data=$2 log=$3
     shift 3
     lacks() { printf "etcd can\047t %s %s" "$1" "$base$2"; exit 9; }
@@ -104,7 +111,7 @@ try_files() {
     for file in ".$data/member/snap/db" ${log:+".$log"/*.wal}; do
       [ -r "$file" ] && [ -w "$file" ] || [ ! -e "$file" ] || lacks write "${file#.}"
     done
-  ' files "$@"
+  ' "$@"
   case $? in 0) ;; 9) exit 1 ;; *) exit 2 ;; esac
 }
 
@@ -142,11 +149,11 @@ test_start_files() {
 # that are missing.
 test_parents() {
   act_as_next_user
-  $AS sh -c '
+  run_script_as '
     for dir; do
       [ -x "$dir" ] || [ ! -e "$dir" ] || { printf "etcd\047s user can\047t enter %s" "$dir"; exit 9; }
     done
-  ' parents "$@"
+  ' "$@"
   case $? in 0) ;; 9) exit 1 ;; *) exit 2 ;; esac
 }
 
@@ -171,8 +178,8 @@ test_program() {
   act_as_next_user
   locate_file "$program"
   # A shell would run a file of an unknown format as a script, which systemd doesn't.
-  case $(head -c 4 -- "$AT" 2>/dev/null | tr -d '\0') in
-    ?ELF) [ ! -x "$AT" ] || is_binary "$AT" || untestable "$program is a snap" ;;
+  { [ -r "$AT" ] && is_binary "$AT"; } || case $(head -c 4 -- "$AT" 2>/dev/null | tr -d '\0') in
+    ?ELF) [ ! -x "$AT" ] || untestable "$program is a snap" ;;
     '#!'*) untestable "$program is a script" ;;
     *) fails "$program isn't a program" ;;
   esac

@@ -92,10 +92,12 @@ test_ca() {
 # start's GODEBUG. PROGRAM is the unit's, and FILES define the start, one on each line. Fails if etcd is part
 # of another program, as in k3s.
 find_loader() {
+  process_name=
+  read -r process_name 2>/dev/null <"/proc/$PID/comm"
   locate_file "$1"
   if [ ! -r "$AT" ] || ! is_binary "$AT"; then
     AT=/proc/$PID/exe
-    grep -qsx etcd "/proc/$PID/comm" || return 1
+    [ "$process_name" = etcd ] || return 1
   fi
   [ -r "$AT" ] || untestable 'letting etcd load its certificates needs `--become`'
   exec 9<"$AT"
@@ -104,10 +106,18 @@ find_loader() {
     IFS=$NL
     # shellcheck disable=SC2086 # It is split into lines.
     if [ -n "$2" ]; then cat -- $2; else tr '\0' '\n' <"/proc/$PID/environ"; fi 2>/dev/null |
-      sed -n 's/^[^#]*GODEBUG=[^a-z]\{0,1\}\([a-z0-9=,]*\).*/\1/p' | tail -n 1
+      sed -n 's/^[^#]*GODEBUG=[^a-z]\{0,1\}\([a-z0-9=,]*\).*/:\1/p'
   )
+  # The last value counts, even if it's empty.
+  godebug=${godebug##*:}
   AS=
   [ "$WHO" != 0 ] || act_as_next_user
+  # A file that already runs as etcd is only asked for its version if it fails to load a certificate.
+  # shellcheck disable=SC3013 # dash, bash and BusyBox all have it.
+  { [ "$process_name" = etcd ] && [ "$AT" -ef "/proc/$PID/exe" ]; } || check_loader
+}
+
+check_loader() {
   case $($AS timeout 10 /proc/self/fd/9 --version 2>&1) in
     'etcd Version'*) ;;
     *) untestable "its etcd doesn't run here, so it can't load its certificates" ;;
@@ -125,8 +135,11 @@ try_loading() {
         --peer-key-file=/proc/self/fd/7 ${4:+--peer-trusted-ca-file=/proc/self/fd/8} 2>&1
   )
   case $said in *'listen unix '*) return 0 ;; esac
+  check_loader
   why=$(printf '%s\n' "$said" | grep -oE '(x509|tls|asn1): ([^"\]|\\.)*' | tail -n 1)
   [ -n "$why" ] || untestable "etcd ends before it has loaded $1"
+  # The error names no file. The CA is only at fault if the pair loads without it.
+  [ -z "$4" ] || (try_loading "$2" "$2" "$3") || exit
   fails "etcd can't load $1: $why"
 }
 
@@ -137,7 +150,8 @@ test_loading() {
   while [ $# -gt 0 ]; do
     if [ -n "$2" ]; then
       certificate=$1 key=$2
-      try_loading "$1" "$1" "$2"
+      # If a CA follows, the same start of etcd loads both.
+      { [ $# -gt 2 ] && [ -z "$4" ]; } || try_loading "$1" "$1" "$2"
     elif [ -n "$key" ]; then
       try_loading "$1" "$certificate" "$key" "$1"
     fi

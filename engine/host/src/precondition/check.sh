@@ -15,7 +15,7 @@ check() {
   )
   frame checked "$c_index" "$?"
   printf '%s' "$c_said"
-  rm -f -- "$D/$I.asked"
+  [ ! -e "$D/$I.asked" ] || rm -f -- "$D/$I.asked"
 }
 
 fail() { printf '%s' "$1" >&3 && exit 3; }

@@ -51,13 +51,15 @@ try_on_disk_of() {
 
 # await_trial DIR
 await_trial() {
-  t_log=$t_scratch/etcd.log t_until=$(($(date +%s) + 12))
+  t_log=$t_scratch/etcd.log t_until=$(($(date +%s) + 12)) t_looks=0
   until grep -qs 'ready to serve client requests' "$t_log"; do
     if ! alive "$PID" "$PSTART"; then
       ! grep -qs UNSUPPORTED_ARCH "$t_log" || untestable "etcd only starts on this processor with a setting of its unit"
       fail "etcd exited when it was tried on the disk of \`$1\`$NL$(tail -n 20 -- "$t_log")"
     fi
-    [ "$(date +%s)" -lt "$t_until" ] || untestable "etcd was tried, but wasn't ready within 12 s"
+    # etcd is usually ready within the first second, so the clock isn't read until then.
+    t_looks=$((t_looks + 1))
+    [ "$t_looks" -lt 20 ] || [ "$(date +%s)" -lt "$t_until" ] || untestable "etcd was tried, but wasn't ready within 12 s"
     sleep 0.05
   done
 }

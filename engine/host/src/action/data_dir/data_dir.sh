@@ -296,7 +296,7 @@ restore() {
     fail "\`$data_dir\` is not empty: archive it first"
   fi
   unused "$place"
-  must rm -rf -- "$fresh"
+  if [ -e "$fresh" ] || [ -L "$fresh" ]; then must rm -rf -- "$fresh"; fi
   make_dir_above "$data_dir"
   [ -z "$r_scratch" ] || use_trial "$r_scratch" "$r_tool" "$r_snapshot" "$fresh" "$@"
   RESTORED=0

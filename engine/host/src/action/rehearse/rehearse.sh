@@ -4,14 +4,20 @@
 
 # copy_processes DIR: sets PIDS to the processes of the copy in that directory.
 copy_processes() {
-  PIDS=
+  PIDS='' cp_dir=$1/run
+  set --
   for comm in /proc/[0-9]*/comm; do
     read -r name 2>/dev/null <"$comm" || continue
     # etcd, and the programs that start it.
     case $name in etcd | sh | dash | bash | busybox | setsid | timeout | nice | ionice | setpriv | env) ;; *) continue ;; esac
-    pid=${comm#/proc/}
-    pid=${pid%/comm}
-    case $(readlink -- "/proc/$pid/cwd" 2>/dev/null) in "$1/run" | "$1/run (deleted)") PIDS="$PIDS $pid" ;; esac
+    set -- "$@" "${comm%/comm}/cwd"
+  done
+  # Usually there is no copy, and one program shows that. uutils stops at a link that it can't read, so
+  # the last link, whose target is known, proves that all were read.
+  case $(readlink -- "$@" /proc/mounts 2>/dev/null) in *"$cp_dir"*) ;; *"${NL}self/mounts") return 0 ;; esac
+  for link; do
+    pid=${link#/proc/}
+    case $(readlink -- "$link" 2>/dev/null) in "$cp_dir" | "$cp_dir (deleted)") PIDS="$PIDS ${pid%/cwd}" ;; esac
   done
 }
 

@@ -93,8 +93,9 @@ within() {
 
 # note_stop WHY LINES: reports the last path in these lines, unless they are complete.
 note_stop() {
+  case $NL$2 in *"$NL.") return 0 ;; esac
   last=$(printf '%s\n' "$2" | tail -n 1)
-  case $last in .) ;; */*) printf 'stopped %s /%s\n' "$1" "${last#*/}" ;; *) echo "stopped $1 /" ;; esac
+  case $last in */*) printf 'stopped %s /%s\n' "$1" "${last#*/}" ;; *) echo "stopped $1 /" ;; esac
 }
 
 search_everything() {
@@ -105,7 +106,7 @@ search_everything() {
     all=$(walk 13 9999999G | head -n 100000)
   fi
   note_stop directories "$all"
-  printf '%s\n' "$all" | sed -n '/^13 /{s#^[^/]*\(.*\)/.*#stopped depth \1#p;q}'
+  case $all in *"${NL}13 "*) printf '%s\n' "$all" | sed -n '/^13 /{s#^[^/]*\(.*\)/.*#stopped depth \1#p;q}' ;; esac
   dirs=$dirs$NL$all
   has_programs awk xargs || return 0
   # shellcheck disable=SC2086
@@ -115,10 +116,16 @@ search_everything() {
   note_stop files "$others"
   kinds=$(printf '%s\n' "$likely" "$others" | awk '/^\// && !seen[$0]++' | classify 3 by_head)
   note_stop files "$kinds"
-  packed=$(printf '%s\n' "$kinds" | sed -n 's/^packed //p' | xargs -rd '\n' ls -dt --quoting-style=literal --)
-  inside=$(for flags in -iE -viE; do printf %s "$packed" | grep -a "$flags" 'etcd|snap|\.db'; done | classify 2 by_content)
+  inside=.
+  case $NL$kinds in *"${NL}packed "*) inside=$(search_archives "$kinds") ;; esac
   note_stop archives "$inside"
   printf '%s\n' "$kinds" "$inside" | grep -avE '^(\.|at |packed )'
+}
+
+# search_archives KINDS: those with a likely name come first, and then the newest.
+search_archives() {
+  packed=$(printf '%s\n' "$1" | sed -n 's/^packed //p' | xargs -rd '\n' ls -dt --quoting-style=literal --)
+  for flags in -iE -viE; do printf %s "$packed" | grep -a "$flags" 'etcd|snap|\.db'; done | classify 2 by_content
 }
 
 # One of thousands of sibling directories, a hidden one or a huge one rarely has a backup, and must not use up the limits.

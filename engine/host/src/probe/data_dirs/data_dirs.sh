@@ -9,7 +9,8 @@
 data_dir() {
   member=0
   if [ -d "$2" ]; then
-    frame used "$1" "$(used=$(du -sxD -B1 -- "$2" 2>/dev/null) && printf '%s' "${used%%	*}")"
+    used=$(du -sxD -B1 -- "$2" 2>/dev/null) || used=
+    frame used "$1" "${used%%	*}"
     [ ! -f "$2/member/snap/db" ] || stat -L -c %s -- "$2/member/snap/db"
     bare=1
     [ ! -d "$2/member" ] || member=1

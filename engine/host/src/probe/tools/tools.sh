@@ -82,13 +82,14 @@ is_tool() {
   esac
 }
 
-# stat_tools DIR...: reads the fingerprints for `is_tool` with one program.
+# stat_tools DIR...: reads all tools at once, for `is_tool` and `is_binary`.
 stat_tools() {
   for dir; do
     shift
     for tool in etcd etcdctl etcdutl; do [ ! -x "$dir/$tool" ] || set -- "$@" "$dir/$tool"; done
   done
   [ $# = 0 ] || tool_prints=$NL$(stat -L -c '%n	%i %s %Y' -- "$@")
+  note_binaries "$@"
 }
 
 # tell_tool ABILITIES VERSION: reports a tool. ABILITIES is empty if the tool wasn't run because its
@@ -153,7 +154,11 @@ etcd_files() {
   for dir; do
     shift
     [ -x "$dir/etcd" ] || continue
-    if is_real "$dir/etcd"; then printf '%s\n' "$dir/etcd" "$dir/etcd"; else set -- "$@" "$dir/etcd"; fi
+    real=$dir/etcd
+    # On most hosts, /bin and /sbin are links into /usr.
+    # shellcheck disable=SC3013 # dash, bash and BusyBox all have it.
+    if [ -L "$dir" ] && [ "$dir" -ef "/usr$dir" ]; then real=/usr$real; fi
+    if is_real "$real"; then printf '%s\n' "$dir/etcd" "$real"; else set -- "$@" "$dir/etcd"; fi
   done
   [ $# -gt 0 ] || return 0
   reals=$(readlink -m -- "$@")
