@@ -70,8 +70,7 @@ impl OrderExecutor<'_> {
             match SealedSecrets::seal(&files, path, keys) {
                 Ok(sealed) => source.secrets = Some(sealed),
                 Err(error) if *is_held => {
-                    let why = with_help(&error);
-                    faults.push(format!("the backup lacks its secrets: {why}"));
+                    faults.push(format!("the backup lacks its secrets: {}", with_help(&error)));
                     collected = CollectedKeys::default();
                 }
                 Err(error) => return failed(with_help(&error)),
