@@ -20,7 +20,7 @@ fn a_restore_neither_uses_nor_changes_a_neighbor_with_the_same_member_name() {
 
     // The only etcd that is still running is the neighbor's.
     let status = cluster.sandbox.runbook(&["status", "-i", "1.inv"]);
-    assert_eq!(status.code, 4, "{}{}", status.stdout, status.stderr);
+    assert_eq!(status.code, 3, "{}{}", status.stdout, status.stderr);
     cluster.succeeds(&["exec", "restore", "-i", "1.inv", "--yes"]);
 
     assert_eq!(cluster.etcdctl(&["get", "owner"]), "owner\nus\n");
