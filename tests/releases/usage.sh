@@ -57,7 +57,6 @@ END
 
   printf '%s\n' '[etcd]' 'one.example ansible_connection=local' >variables/hosts
   cat >variables/group_vars/all.yml <<'END'
-a_lines: "{{ inventory_hostname | lines | chain(['x']) | select('startingwith', 'one') | list }}"
 a_pattern: "{{ 'srv/etcd/' | regex_replace('^/*|/*$', '') }}"
 a_default: "{{ ports[site].client | default(2379) + ansible_forks | default(5) }}"
 a_list: "{{ groups.etcd | map('upper') | join(',') }}"
