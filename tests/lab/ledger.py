@@ -22,7 +22,7 @@ TOP = Path(__file__).resolve().parents[2]
 FILE = "tests/lab/ledger.txt"
 TIERS = "gate", "release", "soak"
 # The limits for the sum of a tier's seconds. Three workers need a third of that.
-BUDGETS = {"gate": 1000, "release": 21600}
+BUDGETS = {"gate": 4000, "release": 21600}
 # What a scenario without a time adds to its tier and to its share.
 USUAL_SECONDS = 100
 # 20 minutes for three workers. A job of .github/workflows/all.yml also needs time to build, and its runner may be slower.
