@@ -33,7 +33,7 @@ fn breaks(list: &str) -> BTreeSet<String> {
 fn is_gone(line: &str, environment: &Environment) -> bool {
     let words = line.split(' ').chain(["--help"]).map(OsString::from).collect();
     let (commands, words) = prepare_parser(words, environment);
-    let error = commands.try_get_matches_from(words).unwrap_err();
+    let Err(error) = commands.try_get_matches_from(words) else { return false };
     let complaints = ["unexpected", "unrecognized", "invalid value"];
     error.use_stderr() && complaints.iter().any(|text| error.to_string().contains(text))
 }
