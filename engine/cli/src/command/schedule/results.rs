@@ -72,10 +72,13 @@ fn add_backup_failure(status: &mut BackupStatus, failure: Option<FailedRun>) {
 
 /// None if it is about other clusters. `sources` are the cluster's inventories.
 fn relation(command: &ScheduledCommand, sources: &[PathBuf], group: &str) -> Option<Relation> {
-    let all = Cli::command().try_get_matches_from(&command.words).ok()?;
+    let mut parser = Cli::command();
+    let all = parser.try_get_matches_from_mut(&command.words).ok()?;
     let (verb, mut matches) = all.subcommand()?;
-    while let Some((_, inner)) = matches.subcommand() {
+    let mut definition = parser.find_subcommand(verb)?;
+    while let Some((name, inner)) = matches.subcommand() {
         matches = inner;
+        definition = definition.find_subcommand(name)?;
     }
     let values = |name: &str| -> Vec<String> {
         let found = matches.try_get_many::<String>(name).ok().flatten();
@@ -90,7 +93,8 @@ fn relation(command: &ScheduledCommand, sources: &[PathBuf], group: &str) -> Opt
     }
     let is_fleet = !(values("fleet").is_empty() && values("fleet_groups").is_empty());
     let is_about_it = if inventories.is_empty() {
-        let has_inventory = matches.try_contains_id("inventory").is_ok();
+        // The matches only know which arguments exist if clap is built with debug assertions.
+        let has_inventory = definition.get_arguments().any(|option| option.get_id() == "inventory");
         has_inventory && sources.iter().any(|source| source.starts_with(&command.dir))
     } else {
         let mut paths =
@@ -148,6 +152,7 @@ mod tests {
             ("exec backup.etcdrb -i prod.inv --group events", None),
             ("exec backup.etcdrb --fleet *.inv", Some((true, true))),
             ("backups prune -i ./prod.inv", Some((false, false))),
+            ("backups prune", Some((false, false))),
             ("explain run", None),
         ] {
             let command = ScheduledCommand {
