@@ -19,8 +19,6 @@ mod args;
 mod bug_reports;
 mod command;
 mod help;
-#[cfg(test)]
-mod released_names;
 mod topics;
 mod ui;
 mod version;
@@ -174,4 +172,9 @@ fn answer_ssh(socket: &std::path::Path) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }
+}
+
+#[cfg(test)]
+mod tests {
+    mod released_names;
 }
