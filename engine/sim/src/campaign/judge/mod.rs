@@ -198,7 +198,7 @@ fn repeated_actions(start: &Start, schedule: &Schedule, result: &ScheduleRun) ->
     repeated
 }
 
-/// Whether an action changes something each time: a restart, or a command without `creates`.
+/// Whether an action reports a change each time, such as a restart or a command without `creates`.
 fn is_repeatable(start: &Start, result: &ScheduleRun, applied: &AppliedAction) -> bool {
     let Some(step) = start.plan.all_steps().find(|s| s.number == applied.step) else {
         return false;
@@ -225,6 +225,8 @@ fn is_repeatable(start: &Start, result: &ScheduleRun, applied: &AppliedAction) -
     };
     match actions.get(applied.action) {
         Some(Action::Shell { creates, .. }) => creates.is_none(),
+        // It keeps the file that it has saved, but reports a change so that the run stores it.
+        Some(Action::SaveSnapshot { is_held, .. }) => *is_held,
         Some(action) => matches!(action.service_state(), Some((_, ServiceState::Restarted))),
         None => false,
     }
