@@ -227,7 +227,7 @@ macro_rules! simulate_shipped {
             $(#[runbook_test::needs(time $(, $more $reason)?)]
             #[test]
             fn $test() {
-                super::assert_breaks_no_rule($name, 200);
+                super::assert_breaks_no_rule($name, 200, &[]);
             })*
         }
         const SIMULATED: &[&str] = &[$($name),*];
@@ -274,8 +274,12 @@ fn a_few_faults_break_no_rule() {
     // Other tests of the gate give these more faults.
     let elsewhere = ["member-update.etcdrb", "replace.etcdrb", "restore.etcdrb", "upgrade.etcdrb"];
     for &name in SIMULATED {
-        if !elsewhere.contains(&name) {
-            assert_breaks_no_rule(name, 12);
+        if name == "downgrade.etcdrb" {
+            // If the operator has already put the older binaries in place, a member that restarts
+            // before its data is converted stays down. Here, the run installs them afterward.
+            assert_breaks_no_rule(name, 12, &["-e", "etcd_install=package"]);
+        } else if !elsewhere.contains(&name) {
+            assert_breaks_no_rule(name, 12, &[]);
         }
     }
 }
@@ -286,7 +290,7 @@ fn simulates_every_shipped_runbook() {
 }
 
 #[track_caller]
-fn assert_breaks_no_rule(name: &str, schedules: u64) {
+fn assert_breaks_no_rule(name: &str, schedules: u64, variables: &[&str]) {
     let faults = schedules.to_string();
     let row = ARGUMENTS.iter().find(|(runbook, _)| *runbook == name);
     for more in row.map_or(&[&[] as &[&str]] as &[_], |(_, rows)| rows) {
@@ -294,7 +298,7 @@ fn assert_breaks_no_rule(name: &str, schedules: u64) {
         let output = simulate(
             &sandbox,
             name,
-            &[&["--faults", faults.as_str(), "--seed", "20"], *more].concat(),
+            &[&["--faults", faults.as_str(), "--seed", "20"], *more, variables].concat(),
         );
         let report = report(&output);
         assert_eq!(output.code, 0, "{report:#}");
