@@ -450,8 +450,7 @@ fn every_connection_variable_is_explained() {
 #[test]
 fn every_environment_variable_is_explained() {
     let mut sources = files("engine", "rs");
-    // Only tests generate the schema.
-    sources.retain(|path, _| path.contains("/src/") && !path.ends_with("/plans/schema.rs"));
+    sources.retain(|path, _| path.contains("/src/") && !path.contains("/tests/"));
     let source: String = sources.into_values().collect();
     let readers = ["var(\"", "var_os(\"", "variable(\"", "env = \""];
     let names = readers.iter().flat_map(|call| words_after(&source, call));

@@ -20,7 +20,7 @@ RECORDED = TOP / "tests/gate/times.txt"
 MEASURED = TOP / "target/test-logs/times"
 
 # The limit for the sum of the tests' seconds. Four tests run at a time, so they need a quarter of that.
-BUDGET = 12000
+BUDGET = 6200
 # What a slow test counts until it has a recorded time.
 USUAL_SECONDS = 30
 SLOW = re.compile(r"::needs::.*(time|server)")

@@ -16,10 +16,13 @@ pub mod precondition;
 pub mod program_values;
 mod repetition;
 pub mod saved_plan;
-#[cfg(test)]
-mod schema;
 pub mod secret;
 pub(crate) mod service_change;
 pub mod step_quorum;
 pub mod step_role;
 pub mod unstored_diffs;
+
+#[cfg(test)]
+mod tests {
+    mod schema;
+}
