@@ -392,7 +392,10 @@ fn a_backup_that_misses_a_misspelled_setting_is_saved_and_fails() {
     assert_ne!(fs::read_dir(store).unwrap().count(), 0);
 }
 
-#[runbook_test::needs(server)]
+#[runbook_test::needs(
+    server,
+    full_run(same_rule_as = "a_held_snapshot_is_encrypted_and_moved_by_the_next_backup")
+)]
 #[test]
 fn a_saved_plan_or_a_resumed_backup_moves_the_snapshot_of_a_superseded_recovery() {
     for is_saved_plan in [true, false] {

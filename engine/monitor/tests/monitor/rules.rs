@@ -148,7 +148,7 @@ fn alerts_fire() {
     run_promtool_tests(&alert_cases().cases.iter().map(test).collect::<Vec<_>>());
 }
 
-#[runbook_test::needs(tools, time)]
+#[runbook_test::needs(tools, time, full_run(only_checks = "false alarms"))]
 #[test]
 fn alerts_stay_quiet() {
     let never: Vec<_> = (0..26).map(|n| (n * 5, 0)).collect();
@@ -193,7 +193,7 @@ fn healthy_cluster_raises_no_alert() {
 }
 
 /// A template prints nothing for a label that doesn't exist.
-#[runbook_test::needs(tools, time)]
+#[runbook_test::needs(tools, time, full_run(only_checks = "the texts of alerts"))]
 #[test]
 fn labels_in_descriptions_exist() {
     let test = |case: &AlertCase| {

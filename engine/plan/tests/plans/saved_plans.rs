@@ -348,7 +348,7 @@ fn same_input_gives_same_file_except_for_run_id() {
 }
 
 proptest! {
-    #[runbook_test::needs(time)]
+    #[runbook_test::needs(time, full_run(only_checks = "needless refusals"))]
     #[test]
     fn ignores_values_that_change_by_themselves(
         revision in 1000i64..1_000_000,
