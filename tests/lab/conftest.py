@@ -26,6 +26,7 @@ SCRIPTS = "selftest", "world"
 MARKERS = {
     "kubernetes": "kubernetes",
     "container": "kubernetes",
+    "control-plane": "kubernetes",
     "objects": "kubernetes",
     "pod-backup": "kubernetes",
     "statefulsets": "kubernetes",

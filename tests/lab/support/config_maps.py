@@ -3,25 +3,15 @@
   config_maps.py KUBECONFIG ADDRESS METHOD NAME VALUE
 """
 
-import base64
 import json
-import re
-import ssl
 import sys
-import tempfile
 import urllib.request
 
-kubeconfig, address, method, name, value = sys.argv[1:]
-text = open(kubeconfig).read()
-field = lambda key: re.search(rf"{key}: (\S+)", text)[1]
-decoded = lambda key: base64.b64decode(field(key)).decode()
+sys.dont_write_bytecode = True
+from api_client import tls_context
 
-context = ssl.create_default_context(cadata=decoded("certificate-authority-data"))
-context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-with tempfile.NamedTemporaryFile("w") as client:
-    client.write(decoded("client-certificate-data") + decoded("client-key-data"))
-    client.flush()
-    context.load_cert_chain(client.name)
+kubeconfig, address, method, name, value = sys.argv[1:]
+context = tls_context(kubeconfig)
 
 url = f"https://{address}:6443/api/v1/namespaces/default/configmaps"
 config_map = {"metadata": {"name": name}, "data": {"value": value}}

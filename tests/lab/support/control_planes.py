@@ -23,15 +23,28 @@ for phase in 'certs etcd-ca' 'certs etcd-server' 'certs etcd-peer' 'certs etcd-h
 done
 systemctl enable --now kubelet
 """
+# A kubelet with a kubeconfig deletes no pod until it has reached an API server. The first kubelet has none, and so acts like one that
+# has reached it. Every later one gets this, as from kubeadm. Its CA isn't the node's, which only has one with an API server.
+# It manages no control groups, because it couldn't take over those of running pods.
+KUBECONFIG = """
+rm -f /etc/kubernetes/kubelet.conf
+ca=$(mktemp -d)
+echo "certificatesDir: $ca" | cat /etc/kubernetes/kubeadm.yaml - >$ca/kubeadm.yaml
+for phase in 'certs ca' 'kubeconfig kubelet'; do kubeadm init phase $phase --config $ca/kubeadm.yaml || exit; done
+rm -r $ca
+echo KUBELET_EXTRA_ARGS=--kubeconfig=/etc/kubernetes/kubelet.conf --cgroups-per-qos=false --enforce-node-allocatable= >/etc/default/kubelet
+"""
 
 
 # The API servers of a cluster share these.
 SHARED = "ca.crt ca.key front-proxy-ca.crt front-proxy-ca.key sa.key sa.pub"
 API_SERVER = """
+rm /etc/kubernetes/kubelet.conf
 for phase in 'certs ca' 'certs front-proxy-ca' 'certs sa' 'certs apiserver' 'certs apiserver-kubelet-client' 'certs apiserver-etcd-client' \\
-    'certs front-proxy-client' 'kubeconfig super-admin' 'control-plane apiserver'; do
+    'certs front-proxy-client' 'kubeconfig super-admin' 'kubeconfig kubelet' 'control-plane apiserver'; do
   kubeadm init phase $phase --config /etc/kubernetes/kubeadm.yaml || exit
 done
+systemctl restart kubelet
 """
 
 
@@ -57,7 +70,7 @@ class ControlPlanes(Lab):
             for name in ("ca.crt", "ca.key"):
                 if host != self.hosts[0]:
                     self.on(host, f"mkdir -p {PKI}; echo '{(pki / name).read_text()}' >{PKI}/{name}")
-            self.lab("exec", host, KUBEADM.format(address=address(host), cluster=cluster, version=self.version))
+            self.lab("exec", host, KUBEADM.format(address=address(host), cluster=cluster, version=self.version) + KUBECONFIG)
             for name in ("ca.crt", "ca.key", "healthcheck-client.crt", "healthcheck-client.key"):
                 (pki / name.removeprefix("healthcheck-")).write_text(self.on(host, f"cat {PKI}/{name}"))
 

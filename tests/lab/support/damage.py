@@ -45,7 +45,7 @@ class Cluster:
 
     def stop(self, host):
         """Ends the member as a power cut does, in the middle of whatever it is doing."""
-        # In the lab, a kubelet that was stopped only starts again after a reboot.
+        # A kubelet that was stopped would come back as one that waits for an API server.
         first = "pkill -STOP -x kubelet" if self.is_kubeadm else "pkill -STOP -x etcd; systemctl stop --no-block etcd"
         self.lab.on(host, f"{first}; pkill -KILL -x etcd; while pgrep -x etcd; do sleep 0.1; done")
         self.stopped.add(host)

@@ -35,7 +35,7 @@ find / \( -path /proc -o -path /sys -o -path /run -o -path /dev -o -path /var/lo
 printf '\0units\0'
 systemctl show --all -p Id -p LoadState -p ActiveState -p MainPID -p ActiveEnterTimestampMonotonic -p NeedDaemonReload '*.service'
 for pid in $(pgrep -x etcd); do
-  ! grep -qs kubepods /proc/$pid/cgroup || printf '\nId=etcd\nLoadState=loaded\nActiveState=active\nMainPID=%s\n' $pid
+  ! grep -qsE 'kubepods|/k8s.io/' /proc/$pid/cgroup || printf '\nId=etcd\nLoadState=loaded\nActiveState=active\nMainPID=%s\n' $pid
 done
 printf '\0'; systemctl show -p UnitsLoadTimestampMonotonic --value
 printf '\0'; getent passwd
