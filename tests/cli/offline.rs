@@ -346,7 +346,7 @@ fn the_summary_names_guesses_doubts_and_a_lost_tolerance() {
     assert!(line(&rebuild, "loses").starts_with("possibly the last writes, if etcd1 missed them"));
 
     let upgrade = json(&sandbox, "upgrade", &["-e", "version=3.7.4"]);
-    assert!(line(&upgrade, "does").ends_with("(assuming that 3.6.17 runs now)"));
+    assert!(line(&upgrade, "does").ends_with("(assuming that 3.6.18 runs now)"));
     assert!(!line(&json(&sandbox, "restore", &[]), "does").contains("/simulated"));
 
     let smaller = json(&sandbox, "scale-down", &["-e", "member=etcd2,etcd3"]);

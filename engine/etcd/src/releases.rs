@@ -1,13 +1,13 @@
 //! Known faults of etcd's versions, and what an upgrade requires.
 //!
 //! Sources: etcd's changelogs, security advisories and upgrade guides, and tests with the real
-//! versions. As of December 2026.
+//! versions. As of January 2027.
 
 use crate::version::Version;
 
 /// The newest version of each supported minor version.
 const NEWEST: [Version; 3] =
-    [Version::new(3, 5, 36), Version::new(3, 6, 17), Version::new(3, 7, 4)];
+    [Version::new(3, 5, 37), Version::new(3, 6, 18), Version::new(3, 7, 5)];
 
 /// Minor versions without support, and since when.
 const UNSUPPORTED: [((u32, u32), &str); 1] = [((3, 4), "June 2026")];
@@ -72,6 +72,12 @@ const FAULTS: &[Fault] = &[
         since: Version::new(3, 0, 0),
         fixed: &[Version::new(3, 4, 42), Version::new(3, 5, 28), Version::new(3, 6, 9)],
     },
+    Fault {
+        severity: Severity::Security,
+        what: "a client can bypass RBAC",
+        since: Version::new(3, 5, 0),
+        fixed: &[Version::new(3, 5, 37), Version::new(3, 6, 18), Version::new(3, 7, 5)],
+    },
 ];
 
 impl Fault {
@@ -107,6 +113,27 @@ pub fn newest(version: Version) -> Version {
 pub const fn newest_known_series() -> (u32, u32) {
     let newest = NEWEST[NEWEST.len() - 1];
     (newest.major, newest.minor)
+}
+
+/// Whether the minor version is later than [`newest_known_series`].
+pub fn is_unknown(version: Version) -> bool {
+    version.series() > newest_known_series()
+}
+
+/// Says what [`is_unknown`] means.
+pub fn describe_unknown(version: Version) -> String {
+    let (major, minor) = newest_known_series();
+    format!(
+        "etcd {version} is newer than {major}.{minor}, the newest version that this runbook knows"
+    )
+}
+
+/// Data never moves to or from an unknown minor version. That version may need a minimum release
+/// first, drop settings or convert the data, and none of that could be checked. Returns the unknown
+/// one of the two, if this is such a move.
+pub fn unknown_move(from: Version, to: Version) -> Option<Version> {
+    let newer = from.max(to);
+    (from.series() != to.series() && is_unknown(newer)).then_some(newer)
 }
 
 /// Since when a minor version has had no support, and the version to use instead.
@@ -225,12 +252,12 @@ mod tests {
             assert_eq!(found, versions(expected), "{running:?} to {to}");
         }
         let known = path(at_hand[2], at_hand[2], version("3.8.1"), &[]);
-        assert_eq!(known, versions("3.6.17 3.7.4 3.8.1"));
+        assert_eq!(known, versions("3.6.18 3.7.5 3.8.1"));
     }
 
     #[test]
     fn unsupported_version_names_its_successor() {
-        assert_eq!(end_of_support(version("3.4.23")), Some(("June 2026", version("3.5.36"))));
+        assert_eq!(end_of_support(version("3.4.23")), Some(("June 2026", version("3.5.37"))));
         assert_eq!(end_of_support(version("3.5.16")), None);
     }
 }

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io;
 
+use crate::compatibility::MinorVersion;
 use crate::damage::Findings;
 use crate::history::{Events, KeyEvent, KeyHistory};
 use crate::inspect::ReadError;
@@ -23,6 +24,8 @@ const MEMBER_BYTES: u64 = 64 << 10;
 pub struct Tail {
     pub consistent_index: u64,
     pub term: Option<u64>,
+    /// The version of the cluster or of the storage, whichever is later.
+    pub version: Option<MinorVersion>,
     /// Including former members.
     pub member_ids: Vec<u64>,
     pub members: Vec<StoredMember>,
@@ -105,7 +108,7 @@ struct TailReader<'a> {
 impl TreeVisitor for TailReader<'_> {
     fn visit_bucket(&mut self, name: &[u8], _: &mut Findings) -> bool {
         self.bucket = name.to_vec();
-        matches!(name, b"key" | b"meta" | b"members" | b"members_removed")
+        matches!(name, b"key" | b"meta" | b"cluster" | b"members" | b"members_removed")
     }
 
     fn enters(&self, low: &[u8], is_last: bool) -> bool {
@@ -164,7 +167,12 @@ impl TreeVisitor for TailReader<'_> {
                 tail.raft.voters.extend(raft.voters);
                 tail.raft.learners.extend(raft.learners);
             }
-            (b"meta", _) => {}
+            (b"meta", b"storageVersion") | (b"cluster", b"clusterVersion") => {
+                let text = value.read_all(MEMBER_BYTES)?.unwrap_or_default();
+                tail.version =
+                    tail.version.max(MinorVersion::parse(&String::from_utf8_lossy(&text)));
+            }
+            (b"meta" | b"cluster", _) => {}
             _ => tail.member_ids.extend(u64::from_str_radix(&String::from_utf8_lossy(key), 16)),
         }
         Ok(())

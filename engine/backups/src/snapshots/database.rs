@@ -26,6 +26,7 @@ pub fn describe_database(history: &KeyHistory) -> Result<StoredDatabase, ReadErr
         revision: history.revision(),
         applied_index: tail.consistent_index,
         term: tail.term,
+        needs_version: tail.version.map(|version| version.to_string()),
         member_ids: tail.member_ids,
         stale_learners: tail.stale_learners,
         members: tail.members.into_iter().map(describe_member).collect(),

@@ -89,6 +89,9 @@ pub struct StoredDatabase {
     /// That entry's term, in etcd 3.5 and later.
     pub term: Option<u64>,
     pub size: u64,
+    /// The oldest minor version of etcd that can read it, such as `3.6`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs_version: Option<String>,
     /// The live keys, if it was verified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<u64>,

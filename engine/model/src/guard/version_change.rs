@@ -180,17 +180,12 @@ impl VersionChange<'_> {
         })
     }
 
-    /// A step to or from a minor version that is newer than this runbook. It may need a minimum
-    /// version first, drop settings or convert data, and none of that could be checked.
     fn unknown_version(&self) -> Option<Verdict> {
-        let known @ (major, minor) = releases::newest_known_series();
-        let mut steps = self.steps().filter(|(from, to)| from.series() != to.series());
-        let unknown =
-            steps.find_map(|(from, to)| Some(from.max(to)).filter(|v| v.series() > known))?;
+        let unknown = self.steps().find_map(|(from, to)| releases::unknown_move(from, to))?;
         Some(violated_help(
             format!(
-                "etcd {unknown} is newer than {major}.{minor}, the newest version that this runbook knows: \
-                 it can't tell which settings and data that version accepts"
+                "{}: it can't tell which settings and data that version accepts",
+                releases::describe_unknown(unknown)
             ),
             format!("use a release of runbook that knows etcd {}.{}", unknown.major, unknown.minor),
         ))

@@ -191,7 +191,7 @@ pub(super) fn no_known_faults(members: &[HostName], view: &View) -> Verdict {
     if !unknowns.is_empty() {
         return unknown_help(list(&unknowns), help);
     }
-    let describe = |version: &Version| match version.series() > releases::newest_known_series() {
+    let describe = |version: &Version| match releases::is_unknown(*version) {
         true => format!("{version} (newer than this runbook, which doesn't know its faults)"),
         false => version.to_string(),
     };

@@ -47,16 +47,16 @@ fn assert_refused(verdict: &Verdict, parts: &[&str]) {
 #[test]
 fn minor_versions_that_are_not_known_are_refused() {
     for (from, to, named) in [
-        ("3.7.4", "3.8.0", "3.8.0"),
-        ("3.7.4", "3.9.1", "3.9.1"),
-        ("3.6.17", "3.7.4 4.0.0", "4.0.0"),
+        ("3.7.5", "3.8.0", "3.8.0"),
+        ("3.7.5", "3.9.1", "3.9.1"),
+        ("3.6.18", "3.7.5 4.0.0", "4.0.0"),
     ] {
         let parts = [named, "newer than 3.7", "a release of runbook"];
         assert_refused(&upgrade(&running(from), to), &parts);
     }
     let down = Guard::Downgradable {
         members: (1..=3).map(host).collect(),
-        versions: vec!["3.7.4".to_owned()],
+        versions: vec!["3.7.5".to_owned()],
     };
     assert_refused(&evaluate(&down, &running("3.8.0")), &["newer than 3.7"]);
     assert!(upgrade(&running("3.8.0"), "3.8.1").holds());
@@ -65,30 +65,30 @@ fn minor_versions_that_are_not_known_are_refused() {
 #[test]
 fn upgrades_go_one_minor_version_at_a_time_from_a_recent_patch() {
     for (from, to) in
-        [("3.4.23", "3.5.36"), ("3.5.16", "3.5.36"), ("3.5.32", "3.6.17"), ("3.6.11", "3.7.4")]
+        [("3.4.23", "3.5.37"), ("3.5.16", "3.5.37"), ("3.5.32", "3.6.18"), ("3.6.11", "3.7.5")]
     {
         let verdict = upgrade(&running(from), to);
         assert_eq!(verdict.text(), format!("{from} -> {to}"));
         assert!(verdict.holds());
     }
     let refused = |from, to, parts: &[&str]| assert_refused(&upgrade(&running(from), to), parts);
-    refused("3.5.31", "3.6.17", &["3.5.32", "upgrade to 3.5.36 first"]);
-    refused("3.6.10", "3.7.4", &["3.6.11", "upgrade to 3.6.17 first"]);
-    refused("3.4.23", "3.6.17", &["skips", "3.5.36 first"]);
-    refused("3.6.17", "3.5.36", &["older", "use `downgrade.etcdrb`"]);
-    refused("3.5.36", "3.4.23", &["can't read", "restore a backup"]);
+    refused("3.5.31", "3.6.18", &["3.5.32", "upgrade to 3.5.37 first"]);
+    refused("3.6.10", "3.7.5", &["3.6.11", "upgrade to 3.6.18 first"]);
+    refused("3.4.23", "3.6.18", &["skips", "3.5.37 first"]);
+    refused("3.6.18", "3.5.37", &["older", "use `downgrade.etcdrb`"]);
+    refused("3.5.37", "3.4.23", &["can't read", "restore a backup"]);
 }
 
 #[test]
 fn each_step_through_several_minor_versions_is_checked() {
-    let verdict = upgrade(&running("3.4.23"), "3.5.36 3.6.17 3.7.4");
-    let path = "3.4.23 -> 3.5.36 -> 3.6.17 -> 3.7.4";
+    let verdict = upgrade(&running("3.4.23"), "3.5.37 3.6.18 3.7.5");
+    let path = "3.4.23 -> 3.5.37 -> 3.6.18 -> 3.7.5";
     assert!(verdict.holds());
     assert_eq!(verdict.text(), path);
     let refused = |to, parts: &[&str]| assert_refused(&upgrade(&running("3.4.23"), to), parts);
-    refused("3.5.36 3.7.4", &["after 3.5.36", "skips", "3.6.17 first"]);
-    refused("3.5.31 3.6.17", &["after 3.5.31", "3.5.32"]);
-    refused("3.5.36 3.6.4", &["3.6.4", "known fault"]);
+    refused("3.5.37 3.7.5", &["after 3.5.37", "skips", "3.6.18 first"]);
+    refused("3.5.31 3.6.18", &["after 3.5.31", "3.5.32"]);
+    refused("3.5.37 3.6.4", &["3.6.4", "known fault"]);
 }
 
 #[test]
@@ -98,21 +98,21 @@ fn downgrades_go_down_one_minor_version_at_a_time() {
         let versions = to.split_whitespace().map(str::to_owned).collect();
         evaluate(&Guard::Downgradable { members, versions }, view)
     };
-    let verdict = downgrade(&running("3.7.4"), "3.6.17 3.5.36");
-    assert_eq!(verdict.text(), "3.7.4 -> 3.6.17 -> 3.5.36");
+    let verdict = downgrade(&running("3.7.5"), "3.6.18 3.5.37");
+    assert_eq!(verdict.text(), "3.7.5 -> 3.6.18 -> 3.5.37");
     assert!(verdict.holds());
     let refused = |from, to, parts: &[&str]| assert_refused(&downgrade(&running(from), to), parts);
-    refused("3.7.4", "3.5.36", &["skips a minor version"]);
-    refused("3.6.17", "3.7.4", &["newer", "use `upgrade.etcdrb`"]);
-    refused("3.5.36", "3.4.23", &["can't read", "restore a backup"]);
+    refused("3.7.5", "3.5.37", &["skips a minor version"]);
+    refused("3.6.18", "3.7.5", &["newer", "use `upgrade.etcdrb`"]);
+    refused("3.5.37", "3.4.23", &["can't read", "restore a backup"]);
     // An interrupted downgrade continues, another one must be canceled.
-    let mut view = running("3.6.17");
+    let mut view = running("3.6.18");
     for status in statuses(&mut view) {
         status.storage_version = Some("3.5.0".to_owned());
         status.downgrade_to = Some("3.5.0".to_owned());
     }
-    assert!(downgrade(&view, "3.5.36").holds());
-    assert_refused(&upgrade(&view, "3.7.4"), &["downgrade to 3.5.0 is enabled"]);
+    assert!(downgrade(&view, "3.5.37").holds());
+    assert_refused(&upgrade(&view, "3.7.5"), &["downgrade to 3.5.0 is enabled"]);
 }
 
 #[test]
@@ -122,13 +122,13 @@ fn members_that_are_recorded_as_removed_cannot_start_from_3_6_on() {
         let versions = vec![version.to_owned()];
         evaluate(&Guard::MembersStartable { path, versions }, view)
     };
-    let mut view = running("3.5.36");
-    assert!(!check(&view, "3.6.17").holds());
+    let mut view = running("3.5.37");
+    assert!(!check(&view, "3.6.18").holds());
     view.snapshots.insert("a.db".to_owned(), snapshot());
-    assert!(check(&view, "3.6.17").holds());
+    assert!(check(&view, "3.6.18").holds());
     let found = view.snapshots.get_mut("a.db").unwrap();
     found.removed_members = vec!["etcd2".to_owned()];
-    assert_refused(&check(&view, "3.6.17"), &["`etcd2` as removed", "replace"]);
+    assert_refused(&check(&view, "3.6.18"), &["`etcd2` as removed", "replace"]);
     assert!(check(&view, "3.5.37").holds());
 }
 
@@ -139,21 +139,21 @@ fn older_versions_fit_once_the_data_is_converted() {
         let version = version.to_owned();
         evaluate(&Guard::DataFits { members, version }, view)
     };
-    let mut view = running("3.6.17");
-    assert!(fits(&view, "3.7.4").holds());
-    assert!(!fits(&view, "3.5.36").holds());
+    let mut view = running("3.6.18");
+    assert!(fits(&view, "3.7.5").holds());
+    assert!(!fits(&view, "3.5.37").holds());
     for status in statuses(&mut view) {
         status.storage_version = Some("3.5.0".to_owned());
     }
-    assert!(fits(&view, "3.5.36").holds());
+    assert!(fits(&view, "3.5.37").holds());
 }
 
 #[test]
 fn versions_that_damage_data_are_refused_with_a_better_one() {
     for (from, to, better) in [
-        ("3.4.23", "3.5.5", "use 3.5.36"),
-        ("3.5.36", "3.6.4", "use 3.6.17"),
-        ("3.6.17", "3.7.3", "use 3.7.4"),
+        ("3.4.23", "3.5.5", "use 3.5.37"),
+        ("3.5.37", "3.6.4", "use 3.6.18"),
+        ("3.6.18", "3.7.3", "use 3.7.5"),
     ] {
         assert_refused(&upgrade(&running(from), to), &["known fault", better]);
     }
@@ -163,26 +163,26 @@ fn versions_that_damage_data_are_refused_with_a_better_one() {
 fn vulnerable_target_is_allowed_and_named() {
     let verdict = upgrade(&running("3.5.16"), "3.5.32");
     assert!(verdict.holds());
-    assert!(verdict.text().contains("3.5.36 would also fix"));
+    assert!(verdict.text().contains("3.5.37 would also fix"));
     assert!(verdict.text().contains("CVE-2026-73500"));
 }
 
 #[test]
 fn next_minor_version_waits_for_the_last_upgrade_or_downgrade() {
-    let mut view = running("3.6.17");
+    let mut view = running("3.6.18");
     for status in statuses(&mut view) {
         status.storage_version = Some("3.5.0".to_owned());
     }
-    assert_refused(&upgrade(&view, "3.7.4"), &["still converting data", "version 3.5.0"]);
+    assert_refused(&upgrade(&view, "3.7.5"), &["still converting data", "version 3.5.0"]);
     for status in statuses(&mut view) {
         status.storage_version = Some("3.6.0".to_owned());
     }
-    assert!(upgrade(&view, "3.7.4").holds());
+    assert!(upgrade(&view, "3.7.5").holds());
     for status in statuses(&mut view) {
         status.downgrade_to = Some("3.5.0".to_owned());
     }
     let parts = ["downgrade to 3.5.0", "etcdctl downgrade cancel"];
-    assert_refused(&upgrade(&view, "3.7.4"), &parts);
+    assert_refused(&upgrade(&view, "3.7.5"), &parts);
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn a_change_of_versions_ends_with_the_conversion_of_the_data() {
         let members = (1..=3).map(host).collect();
         evaluate(&Guard::SameVersion { members }, view)
     };
-    let mut view = running("3.6.17");
+    let mut view = running("3.6.18");
     assert!(check(&view).holds());
     for status in statuses(&mut view) {
         status.storage_version = Some("3.5.0".to_owned());
@@ -210,23 +210,23 @@ fn a_change_of_versions_ends_with_the_conversion_of_the_data() {
 #[test]
 fn settings_that_no_name_can_keep_are_refused() {
     let upgrade_with = |name: &str, to| {
-        let mut view = running("3.5.36");
+        let mut view = running("3.5.37");
         let spec = view.specs.get_mut(&host(2)).unwrap();
         spec.extra = vec![(name.to_owned(), "true".to_owned())];
         upgrade(&view, to)
     };
     // Members get the name that their version knows.
     let renamed = "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK";
-    assert!(upgrade_with(renamed, "3.6.17 3.7.4").holds());
-    let parts = ["3.6.17", "`enable-v2` in etcd_extra of `etcd2`"];
-    assert_refused(&upgrade_with("ETCD_ENABLE_V2", "3.6.17 3.7.4"), &parts);
+    assert!(upgrade_with(renamed, "3.6.18 3.7.5").holds());
+    let parts = ["3.6.18", "`enable-v2` in etcd_extra of `etcd2`"];
+    assert_refused(&upgrade_with("ETCD_ENABLE_V2", "3.6.18 3.7.5"), &parts);
     assert!(upgrade_with("ETCD_ENABLE_V2", "3.5.37").holds());
 }
 
 #[test]
 fn only_settings_that_the_upgrade_keeps_count() {
     let upgrade_with = |source: &str, extra: &[(String, String)]| {
-        let mut view = running("3.5.36");
+        let mut view = running("3.5.37");
         view.specs.get_mut(&host(1)).unwrap().extra = extra.to_vec();
         let variables =
             [("ETCD_ENABLE_V2", "true"), ("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "true")];
@@ -234,7 +234,7 @@ fn only_settings_that_the_upgrade_keeps_count() {
         let facts = view.hosts.get_mut(&host(1)).unwrap().as_mut().unwrap();
         let service = facts.services.get_mut("etcd").unwrap();
         service.next_start = Some(NextStart { settings, ..NextStart::default() });
-        upgrade(&view, "3.6.17")
+        upgrade(&view, "3.6.18")
     };
     let parts = ["`enable-v2` in /etc/default/etcd:3"];
     assert_refused(&upgrade_with("/etc/default/etcd:3", &[]), &parts);
@@ -258,7 +258,7 @@ fn installed_version_must_not_damage_data() {
     for status in statuses(&mut view) {
         "3.5.4".clone_into(&mut status.version);
     }
-    assert_refused(&check(&view), &["3.5.4", "use 3.5.36"]);
+    assert_refused(&check(&view), &["3.5.4", "use 3.5.37"]);
     view.cluster.members.clear();
     assert!(check(&view).holds());
     view.specs.get_mut(&host(1)).unwrap().install = Install::Archive {
@@ -266,7 +266,7 @@ fn installed_version_must_not_damage_data() {
         sha256: None,
         version: None,
     };
-    assert_refused(&check(&view), &["3.6.2", "use 3.6.17"]);
+    assert_refused(&check(&view), &["3.6.2", "use 3.6.18"]);
     view.specs.get_mut(&host(1)).unwrap().install = Install::Package { version: None };
     view.hosts.get_mut(&host(1)).unwrap().as_mut().unwrap().tools = Vec::new();
     assert!(matches!(check(&view), Verdict::Unknown { .. }));
@@ -277,7 +277,7 @@ fn v2_keys_only_block_a_path_that_leaves_3_5() {
     let mut view = running("3.5.16");
     let facts = view.hosts.get_mut(&host(2)).unwrap().as_mut().unwrap();
     facts.has_v2_keys = Some(true);
-    let parts = ["3.6.17", "v2 API", "`etcd2`", "delete the v2 data"];
-    assert_refused(&upgrade(&view, "3.5.36 3.6.17 3.7.4"), &parts);
-    assert!(upgrade(&view, "3.5.36").holds());
+    let parts = ["3.6.18", "v2 API", "`etcd2`", "delete the v2 data"];
+    assert_refused(&upgrade(&view, "3.5.37 3.6.18 3.7.5"), &parts);
+    assert!(upgrade(&view, "3.5.37").holds());
 }

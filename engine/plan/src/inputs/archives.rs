@@ -1,5 +1,6 @@
 //! Release archives on this machine. `etcd_archive` names a file, a directory or a glob pattern.
 
+use runbook_etcd::releases;
 use runbook_etcd::version::Version;
 use runbook_text::limited;
 
@@ -17,6 +18,7 @@ pub(crate) struct Archive {
     pub(crate) version: Option<Version>,
     /// The processor, such as `amd64`.
     processor: Option<String>,
+    is_prerelease: bool,
 }
 
 impl Archive {
@@ -27,7 +29,13 @@ impl Archive {
             .and_then(|rest| rest.strip_suffix(".tar.gz")?.split_once("-linux-"));
         let version = name.strip_prefix("etcd-").and_then(Version::parse);
         let processor = parts.map(|(_, processor)| processor.to_owned());
-        Self { path, version, processor }
+        let is_prerelease = ["-alpha", "-beta", "-rc"].iter().any(|word| name.contains(word));
+        Self { path, version, processor, is_prerelease }
+    }
+
+    /// Whether it may be installed although the inventory names neither its version nor its file.
+    fn is_default(&self) -> bool {
+        !self.is_prerelease && !self.version.is_some_and(releases::is_unknown)
     }
 
     fn runs_on(&self, arch: &str) -> bool {
@@ -57,7 +65,9 @@ fn usable(files: &dyn Files, pattern: &str, arch: &str) -> Vec<Archive> {
     let found = all(files, pattern);
     let mut found: Vec<_> = found.filter(|archive| archive.runs_on(arch)).collect();
     // The last one is chosen. A release's own name wins over files beside it, such as `.tar.gz.sha256`.
-    found.sort_by_key(|archive| (archive.version, archive.processor.is_some()));
+    found.sort_by_key(|archive| {
+        (archive.version, !archive.is_prerelease, archive.processor.is_some())
+    });
     found
 }
 
@@ -67,7 +77,7 @@ pub(crate) fn versions(files: &dyn Files, pattern: &str, arch: &str) -> Vec<Vers
     found.filter_map(|archive| archive.version).collect()
 }
 
-/// The archive of a version, or the newest one.
+/// The archive of a version, or the newest release of a minor version that runbook knows.
 pub(crate) fn choose(
     files: &dyn Files,
     pattern: &str,
@@ -78,13 +88,15 @@ pub(crate) fn choose(
     let wanted = wanted.and_then(Version::parse);
     let is_wanted = |archive: &Archive| match (wanted, archive.version) {
         (Some(wanted), Some(version)) => version == wanted,
-        _ => true,
+        (None, Some(_)) => archive.is_default() || archive.path == pattern,
+        (_, None) => true,
     };
     if let Some(at) = found.iter().rposition(is_wanted) {
         return Ok(found.swap_remove(at));
     }
-    let mut others =
-        all(files, pattern).filter(|archive| wanted.is_none() || archive.version == wanted);
+    let mut others = all(files, pattern).filter(|archive| {
+        !archive.runs_on(arch) && (wanted.is_none() || archive.version == wanted)
+    });
     Err(PlanErrorKind::NoArchive {
         pattern: pattern.to_owned(),
         version: wanted,
@@ -92,6 +104,9 @@ pub(crate) fn choose(
         found: match others.next() {
             Some(other) => format!(": `{}` is for another processor", other.path),
             None if found.is_empty() => String::new(),
+            None if wanted.is_none() => {
+                ", only of prereleases or of versions that are newer than this runbook; `etcd_version` can name one".to_owned()
+            }
             None => {
                 let versions = found.iter().filter_map(|archive| archive.version);
                 let versions: Vec<_> = versions.map(|version| version.to_string()).collect();

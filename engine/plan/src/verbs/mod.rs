@@ -36,6 +36,7 @@ mod snapshot;
 pub(crate) mod starting_version;
 mod sysctl;
 mod uninstall;
+mod unknown_version;
 mod version;
 
 use std::collections::BTreeMap;

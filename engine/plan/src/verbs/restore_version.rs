@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use runbook_etcd::releases;
 use runbook_model::host::{Install, MemberSpec};
 use runbook_model::installation::binary_source::how_to_install;
 use runbook_model::version::Version;
@@ -35,7 +36,8 @@ pub(super) fn choose(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
     let fitting = offered
         .iter()
         .filter(|v| Some(series(**v)) >= least && of_others.is_none_or(|s| s == series(**v)));
-    if let Some(version) = fitting.max_by_key(|v| (least.map(|_| Reverse(v.series())), **v)) {
+    let rank = |v: &&Version| (!releases::is_unknown(**v), least.map(|_| Reverse(v.series())), **v);
+    if let Some(version) = fitting.max_by_key(rank) {
         return Ok(version.to_string());
     }
     if let (Install::Present, Some(version)) = (&spec.install, installed(spec)) {

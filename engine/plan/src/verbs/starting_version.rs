@@ -4,6 +4,7 @@
 //! These starts are refused:
 //!
 //! - an older minor version than that of the member's data, or of the cluster that it joins
+//! - a minor version that runbook doesn't know, unless the data already has it (`unknown_version.rs`)
 //! - a version that lacks one of the member's command-line flags
 //! - etcd 3.6 or later in a cluster that has keys of the v2 API, or a member with 3.4
 //! - a new member with 3.6 or later, if the others' databases have an outdated member list, as
@@ -25,20 +26,20 @@ use runbook_model::version::Version;
 use runbook_model::view::{Needs, View};
 
 use super::version::WITHOUT_V2;
-use super::{RunContext, VerbContext, joining_version, refuse};
+use super::{RunContext, VerbContext, joining_version, refuse, unknown_version};
 use crate::error::PlanResult;
 use crate::{member, walk};
 
 /// Why etcd wouldn't work, and what to do instead.
-struct Fault {
-    why: String,
-    help: String,
+pub(super) struct Fault {
+    pub(super) why: String,
+    pub(super) help: String,
 }
 
 /// The members' v2 stores and databases, if the run may bring the first version without a v2 store.
 /// Reading them takes seconds, so other runs do without.
 pub(crate) fn needs_after(run: RunContext<'_>, view: &View) -> Needs {
-    let mut needs = Needs::default();
+    let mut needs = unknown_version::needs_after(run, view);
     let Some(cluster) = joining_version::oldest_serving(view) else {
         return needs;
     };
@@ -74,7 +75,9 @@ pub(super) fn check(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<
         return Ok(note.into_iter().collect());
     };
     let mut notes = Vec::new();
-    let fault = if is_joining(context, spec) {
+    let fault = if let Some(fault) = unknown_version::fault(context, spec, version, &mut notes) {
+        Some(fault)
+    } else if is_joining(context, spec) {
         fault_of_join(context, spec, version, &mut notes)
     } else {
         fault_of_restart(context, spec, version, &mut notes)
@@ -104,16 +107,16 @@ pub(super) fn note_on_install(
     Some(format!("{why}, so that member won't survive its next restart; {help}"))
 }
 
-fn installed(spec: &MemberSpec, view: &View) -> Option<Version> {
+pub(super) fn installed(spec: &MemberSpec, view: &View) -> Option<Version> {
     Version::parse(&member::installed_version(spec, view.facts(&spec.host)?)?)
 }
 
 /// A member gets its name in the list when it first starts.
-fn is_joining(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
+pub(super) fn is_joining(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
     listed_member(&spec.host, context.view).is_some_and(|member| member.name.is_empty())
 }
 
-fn checks_upgrade(runbook: &CheckedRunbook) -> bool {
+pub(super) fn checks_upgrade(runbook: &CheckedRunbook) -> bool {
     walk::has_guard(runbook, GuardName::Upgradable)
 }
 
@@ -231,7 +234,7 @@ fn crashing_peer(context: &VerbContext<'_>, spec: &MemberSpec, version: Version)
 }
 
 /// `snapshot-fits` judges data that the run has restored.
-fn keeps_data(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
+pub(super) fn keeps_data(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
     context.facts.data_dirs.get(&spec.data_dir).is_some_and(|dir| {
         dir.has_member && dir.origin.as_ref().is_none_or(|origin| origin.run != context.call.run.id)
     })

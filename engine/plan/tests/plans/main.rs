@@ -17,6 +17,7 @@ mod programs;
 mod restores;
 mod saved_plans;
 mod support;
+mod unknown_versions;
 
 use support::case::Case;
 

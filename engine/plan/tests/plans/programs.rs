@@ -247,7 +247,7 @@ fn a_pods_data_is_checked_with_the_image_that_it_has_by_then() {
     let checks: Vec<_> = checks.collect();
     assert_eq!(checks.len(), 3);
     for env in checks {
-        assert!(env.contains(&("VERSION".to_owned(), "3.5.36".to_owned())));
+        assert!(env.contains(&("VERSION".to_owned(), "3.5.37".to_owned())));
         assert!(env.iter().all(|(_, value)| !value.contains(LAYER)));
     }
     let hidden = planned("upgrade 3.6.17", "", old_pods, |facts| facts.tools.clear());

@@ -114,7 +114,10 @@ impl Files for DiskFiles {
         std::fs::read_to_string(path).ok()
     }
     fn matching(&self, pattern: &str) -> Vec<String> {
-        vec![pattern.to_owned()]
+        let Ok(entries) = std::fs::read_dir(pattern) else {
+            return vec![pattern.to_owned()];
+        };
+        entries.map(|entry| entry.unwrap().path().display().to_string()).collect()
     }
     fn absolute(&self, path: &str) -> String {
         path.to_owned()
