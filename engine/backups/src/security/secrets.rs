@@ -127,6 +127,22 @@ impl Manifest {
         coverage
     }
 
+    /// What `read` makes of the API server's encryption configuration, if the backup has it.
+    ///
+    /// # Errors
+    /// If the secrets can't be decrypted.
+    pub fn read_encryption_config<T>(
+        &self,
+        keys: &BackupKeys,
+        read: impl FnOnce(&str) -> T,
+    ) -> Result<Option<T>, BackupError> {
+        let Some(sealed) = &self.secrets else {
+            return Ok(None);
+        };
+        let files = sealed.open(self.id().as_ref(), keys)?;
+        Ok(files.get(ENCRYPTION_FILE).map(|text| read(text.expose_secret())))
+    }
+
     /// Whether it has Kubernetes' keys, and etcd may have run in kubeadm's static pods.
     pub fn has_node_keys(&self) -> bool {
         let record = self.secret_kinds.as_ref();

@@ -53,7 +53,15 @@ pub fn run(args: &DiffArgs, context: &Context) -> CommandResult {
     let other = is_other.then(|| args.source.open(&args.to, args.to_revision, context));
     let other = other.transpose()?;
     let to = other.as_ref().unwrap_or(&from);
-    let sides = [before, to.at(args.to_revision)?];
+    let mut sides = [before, to.at(args.to_revision)?];
+    // If only one side could decrypt, equal values would differ.
+    if let Some(decoder) =
+        sides.iter().map(|side| side.decoder).find(|own| own.encryption.is_some())
+    {
+        for side in sides.iter_mut().filter(|side| side.decoder.encryption.is_none()) {
+            side.decoder = decoder;
+        }
+    }
     let [removed, changed, added] = from.checking(|| match &other {
         Some(other) => other.checking(|| print_all(args, sides)),
         None => print_all(args, sides),

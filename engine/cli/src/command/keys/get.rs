@@ -4,6 +4,7 @@ use std::io::{IsTerminal as _, Write as _};
 
 use clap::{Args, ValueEnum};
 use runbook_keys::Keyspace;
+use runbook_kubernetes::Decoder;
 use runbook_kubernetes::to_json;
 use runbook_model::advice::command::KEYS;
 use runbook_model::keys::KeyName;
@@ -52,7 +53,15 @@ pub fn run(args: &GetArgs, context: &Context) -> CommandResult {
         let key = &args.key.0;
         let version = find(&args.key, source, keyspace)?;
         if args.format == ValueFormat::Raw {
-            return print_bytes(&args.values.raw(keyspace, key, &version)?);
+            // The stored bytes are only decrypted on request.
+            let without_key = Decoder::default();
+            let is_requested = args.source.names_encryption_config();
+            let decoder = if is_requested { keyspace.decoder } else { &without_key };
+            return print_bytes(&args.values.raw(
+                Keyspace { decoder, ..keyspace },
+                key,
+                &version,
+            )?);
         }
         let shown = args.values.show(keyspace, key, &version)?;
         match &shown {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use jiff::Timestamp;
-use runbook_backups::{BackupKeys, Backups, PlainSnapshot, Unusable, Wanted};
+use runbook_backups::{BackupKeys, Backups, Manifest, PlainSnapshot, Unusable, Wanted};
 use runbook_inventory::parse_yaml;
 use runbook_keys::Keyspace;
 use runbook_kubernetes::{Decoder, EncryptionConfig};
@@ -30,7 +30,7 @@ pub(super) struct SourceArgs {
     /// Read it as it was at this revision
     #[arg(long, value_name = "N")]
     pub revision: Option<i64>,
-    /// The API server's EncryptionConfiguration
+    /// The API server's EncryptionConfiguration [default: the one in the backup]
     #[arg(long, value_name = "FILE")]
     encryption_config: Option<PathBuf>,
     #[command(flatten)]
@@ -45,6 +45,14 @@ pub(super) struct Source {
     pub decoder: Decoder,
     /// Keeps a temporary copy.
     _file: Box<dyn Any + Sync>,
+}
+
+/// A backup or a file.
+struct Stored {
+    name: String,
+    plain: PlainSnapshot,
+    manifest: Option<Manifest>,
+    keys: BackupKeys,
 }
 
 impl SourceArgs {
@@ -67,12 +75,14 @@ impl SourceArgs {
         revision: Option<i64>,
         context: &Context,
     ) -> Result<Source, Failure> {
-        let encryption = self.encryption_config.as_deref().map(read_config).transpose()?;
+        let mut encryption = self.encryption_config.as_deref().map(read_config).transpose()?;
         let (name, path, file): (_, _, Box<dyn Any + Sync>) = if from == LIVE {
             let file = snapshot_of_cluster(&self.cluster.request(), context)?;
             ("the running cluster".to_owned(), file.path(), Box::new(file))
         } else {
-            let (name, plain) = self.open_stored(from, revision, context)?;
+            let Stored { name, plain, manifest, keys } =
+                self.open_stored(from, revision, context)?;
+            encryption = encryption.or_else(|| saved_config(&name, &manifest?, &keys));
             (name, plain.path().to_owned(), Box::new(plain))
         };
         Ok(Source {
@@ -88,7 +98,7 @@ impl SourceArgs {
         from: &str,
         revision: Option<i64>,
         context: &Context,
-    ) -> Result<(String, PlainSnapshot), Failure> {
+    ) -> Result<Stored, Failure> {
         let name = SnapshotName::from_typed(from, |path| Path::new(path).exists());
         let wanted = match name.location() {
             Location::Store(Wanted::New) | Location::InvalidTime => {
@@ -114,7 +124,8 @@ impl SourceArgs {
                 let plain = PlainSnapshot::open(Path::new(from), &keys)?;
                 plain.check_format()?;
                 let name = escape(&plain.origin().display().to_string());
-                return Ok((format!("`{name}`"), plain));
+                let manifest = Manifest::of(Path::new(from), &keys);
+                return Ok(Stored { name: format!("`{name}`"), plain, manifest, keys });
             }
         };
         let backups = self.backups(context)?;
@@ -127,7 +138,13 @@ impl SourceArgs {
         }
         let name = format!("the backup {}", chosen.backup.id);
         eprintln!("reading {name}");
-        Ok((name, PlainSnapshot::open(&chosen.backup.path, backups.keys())?))
+        let keys = backups.keys().clone();
+        let plain = PlainSnapshot::open(&chosen.backup.path, &keys)?;
+        Ok(Stored { name, plain, manifest: Some(chosen.backup.manifest), keys })
+    }
+
+    pub fn names_encryption_config(&self) -> bool {
+        self.encryption_config.is_some()
     }
 
     fn backups(&self, context: &Context) -> Result<Backups, Failure> {
@@ -152,13 +169,28 @@ fn read_config(path: &Path) -> Result<EncryptionConfig, Failure> {
         )
     };
     let text = limited::read_text(path, limited::SMALL_FILE).map_err(|e| invalid(e.to_string()))?;
+    parse_config(&text).map_err(invalid)
+}
+
+/// The configuration that a backup has saved. Most keys can be read without it, so a fault is only a
+/// warning.
+fn saved_config(name: &str, manifest: &Manifest, keys: &BackupKeys) -> Option<EncryptionConfig> {
+    let saved = manifest.read_encryption_config(keys, parse_config).transpose()?;
+    let config = saved.unwrap_or_else(|error| Err(error.to_string()));
+    let warn = |why: &String| {
+        eprintln!("warning: the encryption configuration in {name} can't be used: {}", escape(why));
+    };
+    config.inspect_err(warn).ok()
+}
+
+fn parse_config(text: &str) -> Result<EncryptionConfig, String> {
     // The parser's own message could quote a key.
-    let document = parse_yaml(&text).map_err(|error| {
+    let document = parse_yaml(text).map_err(|error| {
         let before = text.bytes().take(error.span.start);
         let line = 1 + before.filter(|byte| *byte == b'\n').count();
-        invalid(format!("line {line} isn't valid YAML"))
+        format!("line {line} isn't valid YAML")
     })?;
-    EncryptionConfig::new(&document).map_err(|error| invalid(error.to_string()))
+    EncryptionConfig::new(&document).map_err(|error| error.to_string())
 }
 
 fn failure(name: &str, error: HistoryError) -> Failure {
