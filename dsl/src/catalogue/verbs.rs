@@ -744,7 +744,7 @@ pub static VERBS: &[VerbEntry] = &[
                 "wait",
                 "wait",
                 BOOL,
-                "`false`, with `stopped`: continue while it shuts down; a later `stopped` waits until it has ended",
+                "`false`, with `stopped`: continue while it shuts down; a later `stopped` waits until it has ended. An API server in a static pod is killed a second after it has closed its port",
             )),
         ],
         effects: &[VerbEffect::StopsVoter, VerbEffect::StartsMember],

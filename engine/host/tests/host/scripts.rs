@@ -293,3 +293,17 @@ fn every_function_is_in_a_pinned_script() {
     missing.retain(|name| !is_defined(name));
     assert_eq!(missing, BTreeSet::new());
 }
+
+/// One order may have the libraries of several actions, and the last definition of a function wins.
+#[test]
+fn no_two_actions_define_the_same_function() {
+    let mut names = BTreeSet::new();
+    for file in files_in("src/action", "sh") {
+        let text = std::fs::read_to_string(&file).unwrap();
+        let heads = text.lines().filter_map(|line| Some(line.split_once("() {")?.0));
+        for name in heads.filter(|name| !name.contains(' ')) {
+            assert!(names.insert(name.to_owned()), "{file:?} defines `{name}` again");
+        }
+    }
+    assert!(names.contains("pod_stopped"));
+}

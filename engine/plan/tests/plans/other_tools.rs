@@ -169,7 +169,7 @@ fn a_manifest_is_only_changed_while_its_pod_is_stopped() {
     let expected = [
         "stop static pod etcd",
         "edit /etc/kubernetes/manifests.runbook-r1/etcd.yaml",
-        "start static pod etcd",
+        "start static pod etcd, and restart the kubelet if it ignores the manifest",
     ];
     assert_eq!(changes(&plan, "etcd2"), expected);
     let warns = |warning: &String| warning.contains("`kubeadm upgrade` writes the manifest again");

@@ -15,8 +15,7 @@ use runbook_model::auth::AuthChange;
 use runbook_model::change::ClusterChange;
 use runbook_model::forecast::Reach;
 use runbook_model::installation::Platform;
-use runbook_model::plan::HostWork;
-use runbook_model::plan::{Plan, Strategy};
+use runbook_model::plan::{HostWork, Plan, PlannedAction, Strategy};
 use runbook_model::quorum::Quorum;
 use runbook_model::step_quorum::StepQuorum;
 use runbook_model::units::{bytes, day, duration};
@@ -29,6 +28,12 @@ use crate::review::Tone;
 /// When it stops, etcd waits for open streams: 5 s, and twice the election timeout, which is 1 s by
 /// default. A rehearsal has no clients, so it can't measure that.
 const STOP_WITH_WATCHES_S: u64 = 7;
+
+/// From the start of an API server until it serves a small cluster.
+const API_START_S: u64 = 10;
+/// An API server keeps its watches open for its request timeout, which is 60 s by default. A run only
+/// ends that wait for a static pod.
+const API_UNIT_STOP_S: u64 = 60;
 
 pub(super) fn lowest_quorum(plan: &Plan) -> Option<Quorum> {
     let steps = plan.step_quorums().into_iter().map(|step| step.lowest);
@@ -77,7 +82,18 @@ pub(super) fn unless_unseen_serve(before: Quorum) -> String {
 /// Adds what else is down besides etcd. The API servers may stop long before it does.
 fn with_outage(work: &Work<'_>, (mut statement, outage_ms): Measured) -> Measured {
     if let Some(steps) = without_api_server(work) {
-        statement.text += &format!("; the API servers are stopped {steps}");
+        let has_unit = work
+            .actions
+            .iter()
+            .any(|one| is_of_api_server(one.planned) && one.planned.action.static_pod().is_none());
+        let watches = if has_unit {
+            format!(", or up to {API_UNIT_STOP_S} s later if open watches delay their stop")
+        } else {
+            String::new()
+        };
+        statement.text += &format!(
+            "; the API servers are stopped {steps}, so the API is back about {API_START_S} s after etcd{watches}"
+        );
     }
     with_programs(work, (statement, outage_ms))
 }
@@ -256,14 +272,17 @@ fn while_quorum_holds(work: &Work<'_>, lowest: Option<Quorum>) -> Measured {
     (Statement::new(Tone::Good, text), Some(0))
 }
 
+/// Whether the action stops or starts an API server.
+pub(super) fn is_of_api_server(planned: &PlannedAction) -> bool {
+    let service = planned.action.service_state();
+    service.is_some_and(|(name, _)| name.trim_end_matches(".service") == "kube-apiserver")
+}
+
 /// When all API servers that the plan knows of are stopped: `in step 2`, or `from step 2 until step 5`.
 fn without_api_server(work: &Work<'_>) -> Option<String> {
     let states = |host: &HostWork| -> Vec<ServiceState> {
-        let services = host.actions.iter().filter_map(|planned| planned.action.service_state());
-        services
-            .filter(|(name, _)| name.trim_end_matches(".service") == "kube-apiserver")
-            .map(|(_, state)| state)
-            .collect()
+        let actions = host.actions.iter().filter(|planned| is_of_api_server(planned));
+        actions.filter_map(|planned| Some(planned.action.service_state()?.1)).collect()
     };
     let all = work.plan.all_steps().flat_map(|step| &step.work);
     let hosts: BTreeSet<_> =

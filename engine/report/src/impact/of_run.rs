@@ -1,6 +1,8 @@
 //! The four lines of a run, from what its journal shows.
 
-use runbook_model::action::Outcome;
+use std::collections::BTreeMap;
+
+use runbook_model::action::{Outcome, ServiceState};
 use runbook_model::event::{Record, RunEnd};
 use runbook_model::plan::{HostWork, PlanStep};
 use runbook_model::units::duration;
@@ -107,8 +109,27 @@ fn measured_outage(tracker: &Tracker, work: &Work<'_>) -> (Statement, Option<u64
         false if seen.is_upper_bound => ("at most ", ""),
         false => ("", ""),
     };
-    let text = format!("{start} without quorum for {bound}{}{end}", duration(outage_ms));
+    let mut text = format!("{start} without quorum for {bound}{}{end}", duration(outage_ms));
+    if let Some(stopped_ms) = time_without_api_server(tracker, work) {
+        text += &format!("; the API servers were stopped for {}", duration(stopped_ms));
+    }
     (Statement::new(Tone::Bad, text), (!seen.is_down()).then_some(outage_ms))
+}
+
+/// Milliseconds from the stop of the last API server until the first one had started again.
+fn time_without_api_server(tracker: &Tracker, work: &Work<'_>) -> Option<u64> {
+    let mut stops = BTreeMap::new();
+    let mut starts = Vec::new();
+    for one in work.actions.iter().filter(|one| down::is_of_api_server(one.planned)) {
+        let seen = tracker.steps.get(&one.step.number)?.hosts.get(&one.work.host)?;
+        let is_done = |outcome: &Outcome| matches!(outcome, Outcome::Done { .. });
+        if one.planned.action.service_state()?.1 == ServiceState::Stopped {
+            stops.entry(&one.work.host).or_insert(seen.started_ms);
+        } else if seen.outcomes.as_ref().is_some_and(|all| all.iter().all(is_done)) {
+            starts.push(seen.started_ms.saturating_add_unsigned(seen.took_ms));
+        }
+    }
+    u64::try_from(starts.into_iter().min()? - stops.into_values().max()?).ok()
 }
 
 fn undo_now(tracker: &Tracker, work: &Work<'_>) -> Statement {

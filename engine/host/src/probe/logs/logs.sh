@@ -49,8 +49,10 @@ log_of() {
     printf '%s\n' "$container_log"
   elif [ -f "/proc/$1/fd/2" ]; then
     tail -c 262144 -- "/proc/$1/fd/2"
-  elif grep -q kubepods "/proc/$1/cgroup"; then
-    uid=$(sed -n 's/.*[/-]pod\([0-9a-f_-]*\)[/.].*/\1/p' "/proc/$1/cgroup" | head -n 1 | tr _ -)
+  elif grep -qE 'kubepods|/dev/termination-log' "/proc/$1/cgroup" "/proc/$1/mountinfo"; then
+    # Without `cgroupsPerQOS`, only the mounts show the pod's UID.
+    uid=$(sed -n -e 's/.*kubepods.*[/-]pod\([0-9a-f_-]*\)[/.].*/\1/p' -e 's|.*/pods/\([0-9a-f-]*\)/containers/.*|\1|p' \
+      "/proc/$1/cgroup" "/proc/$1/mountinfo" | head -n 1 | tr _ -)
     # shellcheck disable=SC2012 # The kubelet chooses these names.
     log=$(ls -t -- /var/log/pods/*_"$uid"/etcd/*.log | head -n 1)
     [ -z "$log" ] || tail -c 262144 -- "$log"

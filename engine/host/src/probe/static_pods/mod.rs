@@ -60,6 +60,7 @@ impl FoundManifest {
             moved_to: (path != file.path).then(|| dir.to_owned()),
             copies: Vec::new(),
             moved_by_hand: moved.into_iter().collect(),
+            is_idle: false,
         };
         Some(Self { name: name.to_owned(), pod, access: access.to_owned(), file })
     }
@@ -75,6 +76,7 @@ pub(super) const SCRIPTS: &str = concat!(
 pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
     match frame.tag() {
         "static-pod" => answers.read_static_pod(frame),
+        "idle-pod" => answers.read_idle_pod(),
         "moved-manifest" => answers.read_moved_manifest(frame),
         "other-manifest" => answers.read_other_manifest(frame),
         "unreadable-manifest" => answers.read_unreadable_manifest(frame),
@@ -99,6 +101,12 @@ impl ProbeAnswers<'_> {
         let name = frame.subject(&units);
         self.manifests
             .extend(name.and_then(|name| FoundManifest::parse(name, &frame.text(), None)));
+    }
+
+    fn read_idle_pod(&mut self) {
+        if let Some(found) = self.manifests.last_mut() {
+            found.pod.is_idle = true;
+        }
     }
 
     /// Chooses between each manifest and a unit of the same name, once units and processes are known.

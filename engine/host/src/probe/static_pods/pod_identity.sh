@@ -1,13 +1,16 @@
 # Tells a static pod from the host's other pods, which may run an etcd, too. It only reads.
 
-# kubelet_node: prints the name under which the kubelet registers. It fails if the kubelet's command
+# kubelet_flag NAME: prints its value, if the kubelet has that flag. It fails if the kubelet's command
 # line can't be read.
-kubelet_node() {
+kubelet_flag() {
   kubelet=$(systemctl show -p MainPID kubelet) && flags=$(tr '\0' ' ' 2>/dev/null <"/proc/${kubelet#*=}/cmdline") || return 1
-  case $flags in
-    *' --hostname-override'[=\ ]*) flags=${flags#* --hostname-override?} && printf %s "${flags%% *}" ;;
-    *) cat /proc/sys/kernel/hostname ;;
-  esac
+  case $flags in *" --$1"[=\ ]*) flags=${flags#* --"$1"?} && printf %s "${flags%% *}" ;; esac
+}
+
+# Prints the name under which the kubelet registers.
+kubelet_node() {
+  override=$(kubelet_flag hostname-override) || return 1
+  if [ -n "$override" ]; then printf %s "$override"; else cat /proc/sys/kernel/hostname; fi
 }
 
 # identify_pod NAME MANIFEST: sets POD_NAMESPACE and POD_NAME to shell patterns. The kubelet appends its

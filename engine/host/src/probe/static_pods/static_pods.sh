@@ -35,13 +35,15 @@ tell_manifest() {
 # static_pods NAME...: prints the manifests of static pods with these names. The frame has the index
 # of the name.
 # Frames: `static-pod INDEX`, as in `tell_manifest`; `other-manifest INDEX`, with a path on a line and then
-# the text; `unreadable-manifest INDEX`, with a path; `kubelet`, with its directory.
+# the text; `unreadable-manifest INDEX`, with a path; `idle-pod` after a `static-pod`, if no process has the pod's name;
+# `kubelet`, with its directory.
 static_pods() {
   index=0
   for name; do
     if find_manifest "$name"; then
       frame static-pod "$index"
       tell_manifest
+      grep -qsxF -e "$(printf '%.15s' "$name")" /proc/[0-9]*/comm || frame idle-pod
       # The kubelet also reads files such as etcd.yaml.bak.
       for file in "$manifests"/*; do
         [ "${file##*/}" != "${manifest##*/}" ] && [ -f "$file" ] && grep -qsF -e "$name" -- "$file" || continue

@@ -17,6 +17,9 @@ pub struct StaticPodFacts {
     /// facts describe the first file.
     #[serde(default)]
     pub moved_by_hand: Vec<MovedManifest>,
+    /// No process has the pod's name, as while the kubelet waits to start it again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_idle: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

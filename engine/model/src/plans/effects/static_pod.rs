@@ -49,6 +49,7 @@ pub(super) fn move_manifest(
     let before = pod.path();
     let stopped = state == ServiceState::Stopped;
     pod.moved_to = stopped.then(|| backup_dir.to_owned());
+    pod.is_idle = stopped;
     if !stopped {
         pod.moved_by_hand.clear();
     }

@@ -30,6 +30,9 @@ exec ctr -n k8s.io images pull "$IMAGE""#;
 const HAS_IMAGE: &str = r#"crictl inspecti -q "$IMAGE" && exit
 ctr -n k8s.io images ls -q "name==$IMAGE" | grep -q ."#;
 
+/// Only the host can tell whether that is needed: it may reboot before the start.
+const KUBELET_RESTART: &str = ", and restart the kubelet if it ignores the manifest";
+
 /// Stops, starts or restarts the pod.
 pub(super) fn change_state(
     context: &VerbContext<'_>,
@@ -55,11 +58,20 @@ pub(super) fn change_state(
         None => format!("stopped -> running, its manifest back in {manifests}"),
     };
     let is_running = pod.moved_to.is_none();
+    let service = context.facts.services.get(name);
+    let has_process = !pod.is_idle && service.is_some_and(|service| service.pid != 0);
     let (word, change, undo) = match (state, is_running) {
         (ServiceState::Stopped, true) => {
             ("stop", changes(format!("running -> stopped, {kept}")), Some(ServiceState::Running))
         }
+        // The kubelet may have ignored that someone moved the manifest.
+        (ServiceState::Stopped, false) if has_process => {
+            ("stop", changes(format!("running -> stopped, {kept}")), Some(ServiceState::Running))
+        }
         (ServiceState::Stopped, false) => ("stop", unchanged(format!("stopped, {kept}")), None),
+        (ServiceState::Running | ServiceState::Reloaded, true) if pod.is_idle => {
+            ("start", changes("not running -> running, without the kubelet's back-off"), None)
+        }
         (ServiceState::Running | ServiceState::Reloaded, true) => {
             ("start", unchanged("running"), None)
         }
@@ -73,8 +85,11 @@ pub(super) fn change_state(
         (ServiceState::Restarted, false) => ServiceState::Running,
         _ => state,
     };
+    let may_restart_kubelet =
+        state != ServiceState::Stopped && !matches!(change, Change::None { .. });
+    let kubelet = if may_restart_kubelet { KUBELET_RESTART } else { "" };
     ActionDraft {
-        summary: format!("{word} static pod {name}"),
+        summary: format!("{word} static pod {name}{kubelet}"),
         action: to(state),
         change,
         undo: undo.map(to).into_iter().collect(),
