@@ -1,7 +1,7 @@
 //! What keeps Kubernetes' API servers from using an etcd that is healthy.
 
 use runbook_model::facts::ApiClient;
-use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::host::MemberSpec;
 use runbook_model::installation::Installer;
 use runbook_model::units::day;
 use runbook_model::view::View;
@@ -12,9 +12,9 @@ use crate::{Cause, Finding};
 const ETCD_CA: &str = "/etc/kubernetes/pki/etcd/ca.crt";
 const CLIENT_CERTIFICATE: &str = "/etc/kubernetes/pki/apiserver-etcd-client.crt";
 
-/// kubeadm's other certificates expire on the same day, and the control plane reads some of them only
-/// at its start. `pkill` sees the first 15 letters of a name. A restarted kubelet forgets its back-off.
-const RENEW: &str = r#"kubeadm certs renew all && sh -c "pkill -x kube-apiserver; pkill -x kube-controller; pkill -x kube-scheduler; systemctl restart kubelet""#;
+/// The control plane reads some of its files only at its start. `pkill` sees the first 15 letters of
+/// a name. A restarted kubelet forgets its back-off.
+pub(crate) const RESTART_CONTROL_PLANE: &str = r#"sh -c "pkill -KILL -x kube-apiserver; pkill -x kube-controller; pkill -x kube-scheduler; systemctl restart kubelet""#;
 
 /// kubeadm keeps the API server's client certificate here, even while the API server has no manifest.
 pub fn kubeadm_certificate(spec: &MemberSpec) -> Option<&'static str> {
@@ -43,7 +43,8 @@ fn expired_of_kubeadm(spec: &MemberSpec, view: &View) -> Option<Finding> {
         expired_on(end)
             .shown_by([path.to_owned()])
             .with_task("run `kubeadm certs renew all` on each control plane node, and restart the control plane's pods")
-            .done_by(RENEW.to_owned())
+            // kubeadm's other certificates expire on the same day.
+            .done_by(format!("kubeadm certs renew all && {RESTART_CONTROL_PLANE}"))
     })
 }
 
@@ -107,11 +108,4 @@ fn sign_again(client: &ApiClient, spec: &MemberSpec) -> Option<String> {
              cp {path}.new {path} && rm {path}.csr {path}.new"
         )
     })
-}
-
-/// After an outage of etcd, the kubelet may wait five minutes before it starts the API server again.
-pub fn end_back_off(host: &HostName) -> Finding {
-    Finding::new(Cause::PodFails, "its API server isn't ready")
-        .done_by("systemctl restart kubelet".to_owned())
-        .on(host)
 }

@@ -214,7 +214,15 @@ impl<'a> Situation<'a> {
             if working_copies(view, view.specs.keys()).iter().all(DataCopy::is_blank) {
                 all = self.read_pvcs().into_iter().collect();
             }
-            all.extend(from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
+            // API servers fill an empty cluster at once. New members would only copy that data.
+            let changes_members = |remedy: &Remedy| {
+                matches!(
+                    remedy.job,
+                    Job::Replace { .. } | Job::ScaleUp { .. } | Job::ScaleDown { .. }
+                )
+            };
+            let at = all.iter().position(changes_members).unwrap_or(all.len());
+            all.splice(at..at, from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
         } else if let Some(backup) = last_good_backup(view) {
             all.extend(from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
         }

@@ -40,6 +40,7 @@ mod by_hand;
 mod clues;
 mod cluster;
 mod container;
+pub mod control_plane;
 mod cures;
 mod dead_hosts;
 pub mod distribution;

@@ -196,7 +196,7 @@ impl<'a> Supervisors<'a> {
                 Cause::PodFails,
                 "its pod doesn't run, and the kubelet reports no error for it",
             )
-            .with_task("unless the kubelet is still pulling the image, restart it; `journalctl -u kubelet` shows what it does")
+            .with_task("if that lasts for over a minute, and the kubelet isn't pulling the image, restart it; `journalctl -u kubelet` shows what it does")
         })
     }
 

@@ -2,14 +2,15 @@
 
 use clap::Args;
 use runbook_diagnosis::not_checked;
-use runbook_model::advice::command::EXEC;
-use runbook_model::advice::{Job, NextSteps, Suggestion};
+use runbook_model::advice::command::{EXEC, REPAIR};
+use runbook_model::advice::{Job, NextSteps};
 use runbook_model::asking::Asking;
+use runbook_model::event::RunEnd;
 use runbook_model::plan::{EMBEDDED, Plan};
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::health::advice::{Allowed, advise};
 use runbook_operations::health::examination::Examination;
-use runbook_operations::health::kubernetes;
+use runbook_operations::health::kubernetes::KubernetesState;
 use runbook_operations::run::consent::{Consent, ask, run_question};
 use runbook_operations::run::repair::{NextRun, Repair};
 use runbook_report::diagnostic::render;
@@ -97,6 +98,10 @@ impl RepairArgs {
         self.cluster.connection.verbose > 0
     }
 
+    fn may_start_runs(&self) -> bool {
+        !self.dry_run && (self.yes || can_ask())
+    }
+
     /// The run that is about to start.
     fn describe(&self, next: &NextRun) -> String {
         let plan = &next.planned.plan;
@@ -164,20 +169,34 @@ fn repeat(
         let examination =
             if args.dry_run { repair.examine()? } else { repair.examine_once_started()? };
         record_state(&examination, repair, report);
-        if examination.findings.is_empty() {
-            return finish(args, &examination, repair, report, context);
-        }
-        let (advice, next) = repair.advise(&examination);
-        if !args.dry_run && repair.borrow_ca(&advice, &examination, args.yes)? {
+        let advised = (!examination.findings.is_empty()).then(|| repair.advise(&examination));
+        if let Some((advice, _)) = &advised
+            && !args.dry_run
+            && repair.borrow_ca(advice, &examination, args.yes)?
+        {
             continue;
         }
-        if advice.run.is_none()
-            && advice.choices.is_empty()
-            && advice.procedure.is_none()
-            && repair.has_only_outsiders(&examination)
-        {
-            return finish(args, &examination, repair, report, context);
-        }
+
+        let kubernetes = match advised {
+            Some((_, Ok(_))) => None,
+            Some((_, Err(_))) | None => {
+                match check_kubernetes(args, &examination, repair, context)? {
+                    KubernetesRound::Checked(state) => state.map(|state| *state),
+                    KubernetesRound::Started(None) => continue,
+                    KubernetesRound::Started(Some(end)) => return Ok(end.exit_code()),
+                }
+            }
+        };
+        let is_done = |advice: &Advice| {
+            advice.run.is_none()
+                && advice.choices.is_empty()
+                && advice.procedure.is_none()
+                && repair.has_only_outsiders(&examination)
+        };
+        let Some((mut advice, next)) = advised.filter(|(advice, _)| !is_done(advice)) else {
+            return finish(args, &examination, repair, kubernetes, report, context);
+        };
+        let verdict = add_kubernetes(kubernetes, &mut advice, report);
         report["advice"] = json!(advice);
         let needs_answer = can_ask && next.is_err() && !repair.has_failed();
         let question = if needs_answer { advice.question() } else { None };
@@ -186,7 +205,7 @@ fn repeat(
         if repair.runs.is_empty() {
             screen.add_stopped_run(&examination.view);
         }
-        args.say(&screen.situation())?;
+        args.say(&(screen.situation() + &verdict))?;
         let next = match (next, question) {
             (Ok(next), _) => next,
             (Err(failure), None) => return args.stop(&failure, &screen),
@@ -203,19 +222,9 @@ fn repeat(
         };
         let plan = &next.planned.plan;
         args.say(&args.describe(&next))?;
-        if args.dry_run {
-            report["plan"] = json!(PlanDocument::of(plan));
-            args.say(&format!("\n{}\n", Consent::Always.describe()))?;
+        if !args.may_start_runs() {
             keep_only_command(screen.steps_mut(), &advice);
-            args.say(&screen.advice())?;
-            return Ok(exit::OK);
-        }
-        if !args.yes && !can_ask {
-            keep_only_command(screen.steps_mut(), &advice);
-            screen.steps_mut().confirm();
-            let why = "a repair needs confirmation, but there is no terminal to ask on";
-            let failure = Failure::usage(why, "read the plan, then pass --yes");
-            return args.stop(&failure, &screen);
+            return stop_before_run(args, plan, screen, report);
         }
         let is_confirmed = args.yes || confirm(plan, context)?;
         if let Some(end) = repair.start(next, is_confirmed)? {
@@ -225,6 +234,79 @@ fn repeat(
     }
 }
 
+/// For a dry run, or if the operator can't be asked.
+fn stop_before_run(
+    args: &RepairArgs,
+    plan: &Plan,
+    mut screen: Screen,
+    report: &mut Value,
+) -> CommandResult {
+    if args.dry_run {
+        report["plan"] = json!(PlanDocument::of(plan));
+        args.say(&format!("\n{}\n", Consent::Always.describe()))?;
+        args.say(&screen.advice())?;
+        return Ok(exit::OK);
+    }
+    screen.steps_mut().confirm();
+    let why = "a repair needs confirmation, but there is no terminal to ask on";
+    args.stop(&Failure::usage(why, "read the plan, then pass --yes"), &screen)
+}
+
+enum KubernetesRound {
+    /// None if the hosts show no sign of Kubernetes, or etcd has no quorum.
+    Checked(Option<Box<KubernetesState>>),
+    /// A run has started pods of the control plane. Has the run's end if the repair ends with it.
+    Started(Option<RunEnd>),
+}
+
+fn check_kubernetes(
+    args: &RepairArgs,
+    examination: &Examination,
+    repair: &mut Repair<'_>,
+    context: &Context,
+) -> Result<KubernetesRound, Failure> {
+    let Some(mut state) = repair.check_kubernetes(examination, !args.dry_run)? else {
+        return Ok(KubernetesRound::Checked(None));
+    };
+    let Some(next) = repair.start_of_control_plane(examination, &state) else {
+        return Ok(KubernetesRound::Checked(Some(Box::new(state))));
+    };
+    if !args.may_start_runs() {
+        state.steps = NextSteps::run(REPAIR.on(examination.flags(context)));
+        if !can_ask() {
+            state.steps.confirm();
+        }
+        return Ok(KubernetesRound::Checked(Some(Box::new(state))));
+    }
+
+    args.say(&verdict_text(&state))?;
+    args.say(&args.describe(&next))?;
+    let is_confirmed = args.yes || confirm(&next.planned.plan, context)?;
+    let end = repair.start(next, is_confirmed)?;
+    args.say("\n")?;
+    Ok(KubernetesRound::Started(end))
+}
+
+/// Adds what Kubernetes needs to the advice, and returns the lines of its verdict.
+fn add_kubernetes(
+    state: Option<KubernetesState>,
+    advice: &mut Advice,
+    report: &mut Value,
+) -> String {
+    let Some(state) = state else {
+        return String::new();
+    };
+    report["kubernetes"] = json!(state.verdict);
+    let text = verdict_text(&state);
+    advice.steps.tasks.splice(..0, state.steps.tasks);
+    advice.steps.next = advice.steps.next.take().or(state.steps.next);
+    text
+}
+
+fn verdict_text(state: &KubernetesState) -> String {
+    wrap(&escape(&state.verdict), stdout_style().width, "  ") + "\n"
+}
+
 fn record_state(examination: &Examination, repair: &Repair<'_>, report: &mut Value) {
     let Examination { view, findings, .. } = examination;
     report["healthy"] = json!(findings.is_empty());
@@ -232,6 +314,9 @@ fn record_state(examination: &Examination, repair: &Repair<'_>, report: &mut Val
     report["warnings"] = json!(repair.warnings(examination));
     report["not_checked"] = json!(not_checked(view));
     report["advice"] = Value::Null;
+    if let Some(fields) = report.as_object_mut() {
+        fields.remove("kubernetes");
+    }
 }
 
 fn screen(
@@ -307,6 +392,7 @@ fn finish(
     args: &RepairArgs,
     examination: &Examination,
     repair: &Repair<'_>,
+    kubernetes: Option<KubernetesState>,
     report: &mut Value,
     context: &Context,
 ) -> CommandResult {
@@ -316,14 +402,8 @@ fn finish(
         if findings.is_empty() { advise(examination, context) } else { Advice::default() };
     let trial = examination.try_as_client(!args.dry_run, context)?;
     report["result"] = json!(trial);
-    let kubernetes = kubernetes::check(examination, !repair.runs.is_empty(), context)?;
-    let mut last_word = String::new();
-    if let Some(state) = &kubernetes {
-        report["kubernetes"] = json!(state.verdict);
-        last_word = wrap(&escape(&state.verdict), style.width, "  ") + "\n";
-        let restart = state.command.clone().map(|line| Suggestion::shell(line, None));
-        advice.steps.next = advice.steps.next.or(restart);
-    }
+    let is_locked_out = kubernetes.as_ref().is_some_and(|state| state.is_locked_out);
+    let last_word = add_kubernetes(kubernetes, &mut advice, report);
     let is_untouched = repair.runs.is_empty()
         && advice.choices.is_empty()
         && advice.steps.next.is_none()
@@ -345,8 +425,7 @@ fn finish(
     if !advice.choices.is_empty() || !advice.found.is_empty() || advice.procedure.is_some() {
         report["advice"] = json!(advice);
     }
-    let has_failed =
-        trial.takes_writes == Some(false) || kubernetes.is_some_and(|state| state.is_locked_out);
+    let has_failed = trial.takes_writes == Some(false) || is_locked_out;
     report["healthy"] = json!(!has_failed);
     Ok(if has_failed { exit::REFUSED } else { exit::OK })
 }

@@ -3,6 +3,7 @@
 use runbook_etcd::version::Version;
 use runbook_model::advice::{Job, Offer};
 use runbook_model::guard::{Guard, Harm, Health, evaluate, listed_member};
+use runbook_model::installation::missing::must_leave_before_join;
 use runbook_model::plan::{Plan, PlannedGuard};
 use runbook_model::view::View;
 
@@ -86,6 +87,12 @@ fn is_beside_healthy_cluster(guard: &Guard, view: &View) -> bool {
 fn job_for(guard: &Guard, view: &View) -> Option<Job> {
     if matches!(guard, Guard::Harmless { harm: Harm::EmptyCluster { .. } }) {
         return Some(Job::Restore { snapshot: None, without: Vec::new() });
+    }
+    if let Guard::ToolsPresent { members, .. } | Guard::InstallationMatches { members, .. } = guard
+    {
+        let mut members = members.clone();
+        members.retain(|host| must_leave_before_join(view, host));
+        return (!members.is_empty()).then_some(Job::ScaleDown { members });
     }
     if !matches!(guard, Guard::SameVersion { .. }) {
         return None;

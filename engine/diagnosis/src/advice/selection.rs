@@ -5,6 +5,7 @@ use std::ops::Range;
 use runbook_model::advice::command::{Command, REPAIR};
 use runbook_model::advice::{Job, NextSteps, Suggestion, Task};
 use runbook_model::data::DISCARD_DATA;
+use runbook_model::installation::missing::must_leave_before_join;
 use runbook_model::view::View;
 use serde::Serialize;
 
@@ -148,7 +149,9 @@ impl<P: PlannedRemedy> Selection<P> {
             Some(doubt) => steps.alternatives.extend(
                 repair.map(|repair| Suggestion { effect: Some(doubt.condition()), ..repair }),
             ),
-            None => steps.next = repair.or_else(|| Some(self.harmless_choice()?.command().into())),
+            None => {
+                steps.next = repair.or_else(|| Some(self.harmless_choice(view)?.command().into()))
+            }
         }
 
         let has_run = steps.next.is_some();
@@ -178,11 +181,14 @@ impl<P: PlannedRemedy> Selection<P> {
         steps
     }
 
-    /// The choice that loses no write and no member, unless a found copy may be better.
-    fn harmless_choice(&self) -> Option<&P> {
+    /// The choice that loses no write and no member that could return, unless a found copy may be better.
+    fn harmless_choice(&self, view: &View) -> Option<&P> {
         match self.choices.as_slice() {
             _ if self.rival.is_some() => None,
-            [only] if matches!(only.remedy().job, Job::ScaleDown { .. }) => None,
+            [only] if let Job::ScaleDown { members } = &only.remedy().job => {
+                let is_needed = members.iter().all(|host| must_leave_before_join(view, host));
+                (is_needed && only.overrides().is_empty()).then_some(only)
+            }
             // Its plan would need an override to lose a write.
             [only] if only.overrides().is_empty() && self.not_chosen.is_empty() => Some(only),
             all => all.iter().find(|choice| choice.remedy().keeps_all),

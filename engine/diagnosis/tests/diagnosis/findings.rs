@@ -322,3 +322,12 @@ fn a_stranger_that_never_started_can_only_be_removed_with_quorum() {
     let text = task(&view);
     assert!(text.ends_with("once quorum is back"), "{text}");
 }
+
+#[test]
+fn a_cluster_that_lacks_its_backups_writes_gets_no_new_member_before_the_restore() {
+    let view = three(|view| {
+        wipe(view, 3);
+        view.backups = vec![backup_at(100_000)];
+    });
+    assert_eq!(candidates(&view), ["restore.etcdrb", "replace.etcdrb member=etcd3"]);
+}

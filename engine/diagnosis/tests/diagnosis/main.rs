@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that can't build its case fails")]
 
+mod control_plane;
 mod doubt;
 mod findings;
 mod found_copies;

@@ -3,6 +3,7 @@
 //! Only plain files are copied. A copy of a package's files would miss its updates, and the binaries
 //! of an image may only work inside of it.
 
+use super::missing::how_to_join;
 use super::{Installation, Installer, Runtime};
 use crate::facts::HostFacts;
 use crate::host::{HostName, Install};
@@ -80,10 +81,7 @@ pub fn how_to_install(view: &View, host: &HostName) -> String {
         Hindrance::Package(name) => format!(
             "`{member}` has etcd from the package {name}: add the line `etcd_install=package` to the inventory's `[etcd:vars]`"
         ),
-        Hindrance::Image(Some(tool)) => format!(
-            "`{member}` has etcd from an image: {}; or, for a systemd unit, {ARCHIVE_LINES}",
-            tool.joining()
-        ),
+        Hindrance::Image(Some(tool)) => how_to_join(view, host, tool),
         Hindrance::Image(None) => {
             format!("`{member}` has etcd from an image, which can't be copied: {ARCHIVE_LINES}")
         }

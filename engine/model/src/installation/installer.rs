@@ -41,7 +41,9 @@ impl Installer {
     /// How to let the tool add a member.
     pub fn joining(self) -> &'static str {
         match self {
-            Self::Kubeadm => "add the host with `kubeadm join --control-plane`",
+            Self::Kubeadm => {
+                "add the host with `kubeadm join --control-plane`, as docs/guides/kubernetes.md shows"
+            }
             Self::Kubespray => "add the host with kubespray's `cluster.yml`",
             Self::Kubeasz => "add the host with kubeasz's `ezctl add-etcd`",
         }

@@ -2,9 +2,10 @@
 
 use super::binary_source::{donors, how_to_install, lacks_source};
 use super::{Installation, Installer, Runtime};
+use crate::advice::command::EXEC;
 use crate::host::{HostName, Install};
 use crate::kubernetes_keys::how_to_set_up_nodes;
-use crate::sight::{Sight, is_set_up};
+use crate::sight::{Sight, has_data, is_set_up};
 use crate::view::View;
 
 impl<'a> Installation<'a> {
@@ -52,6 +53,31 @@ pub fn hosts_to_leave_out(view: &View) -> Vec<&HostName> {
     if missing.len() == view.specs.len() { Vec::new() } else { missing }
 }
 
+/// How the tool that installed the other members adds this host. It fails while the host's old member
+/// is listed.
+pub(super) fn how_to_join(view: &View, host: &HostName, tool: Installer) -> String {
+    let joining = tool.joining();
+    if !view.quorum().holds() {
+        format!("once the cluster serves without {host}, {joining}")
+    } else if view.entry_of(host).is_some() {
+        let removal = EXEC.with(&format!("scale-down.etcdrb -e member={host}"));
+        format!("remove the old member with {removal}, and then {joining}")
+    } else {
+        format!("{host} has no etcd: {joining}")
+    }
+}
+
+/// Whether the host has lost both etcd and its data, and its old member keeps the tool that installed
+/// the others from adding it again.
+pub fn must_leave_before_join(view: &View, host: &HostName) -> bool {
+    let mut others = view.specs.keys().filter_map(|other| view.installation_on_host(other));
+    hosts_without_etcd(view).contains(&host)
+        && has_data(view, host) == Sight::No
+        && view.quorum().holds()
+        && view.entry_of(host).is_some()
+        && others.any(|other| other.tool().is_some())
+}
+
 /// What a person has to do before one of [`hosts_without_etcd`] can have a member. None
 /// if the host shows nothing that a run would lack.
 pub fn setup_task(view: &View, host: &HostName) -> Option<String> {
@@ -70,13 +96,7 @@ pub fn setup_task(view: &View, host: &HostName) -> Option<String> {
         .find_map(|other| other.tool())
         .or((is_kubeadm && may_have_peers).then_some(Installer::Kubeadm));
     Some(match (tool, own.trace()) {
-        (Some(tool), trace) if !has_data || trace.is_none() => {
-            if view.quorum().holds() && view.entry_of(host).is_none() {
-                format!("{host} has no etcd: {}", tool.joining())
-            } else {
-                format!("once the cluster serves without {host}, {}", tool.joining())
-            }
-        }
+        (Some(tool), trace) if !has_data || trace.is_none() => how_to_join(view, host, tool),
         (_, Some(_)) if is_kubeadm && has_data => format!(
             "put the static pod's manifest back on {host}; if it is lost, `kubeadm init phase etcd local --config FILE` writes it again"
         ),

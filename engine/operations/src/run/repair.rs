@@ -17,6 +17,7 @@ use crate::cluster::observe::denial;
 use crate::context::{Context, Failure, exit};
 use crate::health::advice::{Allowed, plan_choice, plan_remedy};
 use crate::health::examination::{Depth, Examination, examine};
+use crate::health::kubernetes::{self, KubernetesState};
 use crate::health::next_step::missing_ca;
 use crate::inputs::inventories::is_list;
 use crate::inputs::request::ClusterRequest;
@@ -189,6 +190,31 @@ impl<'a> Repair<'a> {
             )),
         };
         (advice, next)
+    }
+
+    /// Whether Kubernetes works, for a cluster that has quorum and that no further run would change.
+    pub fn check_kubernetes(
+        &self,
+        examination: &Examination,
+        may_wait: bool,
+    ) -> Result<Option<KubernetesState>, Failure> {
+        let view = &examination.view;
+        if !examination.findings.is_empty() && view.has_working_quorum() != Some(true) {
+            return Ok(None);
+        }
+        let earlier: Vec<_> = self.runs.iter().map(|run| &run.remedy.job).collect();
+        kubernetes::check(examination, &earlier, may_wait, self.context)
+    }
+
+    /// The run that starts the control plane's pods, so that Kubernetes needn't wait for the kubelets.
+    pub fn start_of_control_plane(
+        &self,
+        examination: &Examination,
+        kubernetes: &KubernetesState,
+    ) -> Option<NextRun> {
+        let remedy = kubernetes.start.clone().filter(|_| !self.has_failed())?;
+        let planned = plan_choice(examination, &remedy, &self.allowed, self.context).ok()?;
+        Some(NextRun { planned, remedy, state: State::new() })
     }
 
     /// Reads the CA's key from a host if the advice needs it. Returns whether it did.
