@@ -34,10 +34,7 @@ use crate::{Cause, Finding};
 /// `tried` has the runs that have just failed, or have changed nothing. None of them is repeated.
 pub fn remedies(view: &View, findings: &[Finding], tried: &[Remedy]) -> Remedies {
     let situation = Situation { view, findings, tried };
-    // A run would wait in vain for a pod, perhaps after its point of no return.
-    let prevent_any_run =
-        [Cause::Locked, Cause::KubeletStopped, Cause::StartedByHand, Cause::ListedTwice];
-    if prevent_any_run.into_iter().any(|cause| situation.has(cause)) {
+    if prevent_any_run(findings) {
         return Remedies::default();
     }
     let mut out = by_state(&situation);
@@ -54,6 +51,12 @@ pub fn remedies(view: &View, findings: &[Finding], tried: &[Remedy]) -> Remedies
     out.choices.retain(|choice| !choice.is_empty());
     out.with_discard.take_if(|remedy| tried.iter().any(|earlier| earlier.job == remedy.job));
     out
+}
+
+/// A run would wait in vain for a pod, perhaps after its point of no return.
+pub fn prevent_any_run(findings: &[Finding]) -> bool {
+    let causes = [Cause::Locked, Cause::KubeletStopped, Cause::StartedByHand, Cause::ListedTwice];
+    findings.iter().any(|found| causes.contains(&found.cause))
 }
 
 fn by_state(situation: &Situation<'_>) -> Remedies {

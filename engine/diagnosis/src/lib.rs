@@ -74,7 +74,7 @@ pub use dead_hosts::HOSTS_ARE_GONE;
 pub use finding::{Cause, Finding};
 pub use harmless_start::{StartDoubt, databases_to_check, start_doubt};
 pub use health::Health;
-pub use ladder::remedies;
+pub use ladder::{prevent_any_run, remedies};
 pub use performance::earlier_slow_writes;
 pub use pod::is_starting;
 pub use pod::rollout::pending_rollout;

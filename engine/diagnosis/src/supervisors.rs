@@ -204,6 +204,10 @@ impl<'a> Supervisors<'a> {
     pub fn obstacle(&self, view: &View) -> Option<Finding> {
         if self.is_wanted_pod() {
             let line = self.lines(Speaker::Kubelet, REPEATED_S).next().filter(|line| {
+                // The kubelet says that of a pod whose manifest was moved away while it started.
+                if line.text.contains("context canceled") {
+                    return false;
+                }
                 !line.text.contains(BACKOFF) && !line.text.contains("Probe failed")
             })?;
             let lacks_image = ["ErrImage", "ImagePull", "InvalidImageName"]

@@ -253,7 +253,7 @@ fn stop_before_run(
 }
 
 enum KubernetesRound {
-    /// None if the hosts show no sign of Kubernetes, or etcd has no quorum.
+    /// None if the hosts show no sign of Kubernetes, or etcd doesn't work.
     Checked(Option<Box<KubernetesState>>),
     /// A run has started pods of the control plane. Has the run's end if the repair ends with it.
     Started(Option<RunEnd>),

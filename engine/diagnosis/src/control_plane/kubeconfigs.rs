@@ -43,7 +43,7 @@ pub(super) fn task(host: &HostName, node: &Node, view: &View) -> Option<Finding>
         Refusal::Unauthorized => finding
             .with_task("renew the client certificate in admin.conf")
             .done_by("kubeadm certs renew admin.conf".to_owned()),
-        Refusal::Forbidden | Refusal::Error => return None,
+        Refusal::Forbidden | Refusal::Slow | Refusal::Error => return None,
     })
 }
 

@@ -1,4 +1,4 @@
-//! Whether Kubernetes works, once its etcd has quorum.
+//! Whether Kubernetes works, once its etcd does.
 //!
 //! An API server and its controllers exit while etcd is down, and the kubelet then waits up to five
 //! minutes before it starts them again. So a repair starts them itself, each at most once. A ready
@@ -14,7 +14,7 @@ use runbook_model::host::HostName;
 use runbook_model::view::View;
 
 pub use self::node::Node;
-use self::node::{ADMIN_CONF, ApiServer};
+use self::node::{ADMIN_CONF, ApiServer, Refusal};
 use crate::Finding;
 use crate::remedy::{Remedy, names, owned};
 
@@ -28,7 +28,7 @@ pub enum Pending {
     Nothing,
     /// A load balancer hasn't noticed an API server yet, or the server hasn't read its roles.
     Access,
-    /// An API server runs, but isn't ready.
+    /// An API server runs, but doesn't serve yet.
     ApiServer,
 }
 
@@ -64,9 +64,12 @@ impl Nodes<'_> {
     }
 
     pub fn pending(&self) -> Pending {
+        let is_slow =
+            |node: &Node| node.broken_kubeconfigs().iter().any(|one| one.refusal == Refusal::Slow);
         let of_node = |(_, node): (_, &Node)| match node.api_server {
             ApiServer::Unready if !node.idle_pods.contains(API_SERVER) => Pending::ApiServer,
             ApiServer::Forbidden => Pending::Access,
+            ApiServer::Ready if is_slow(node) => Pending::ApiServer,
             ApiServer::Ready if !node.broken_kubeconfigs().is_empty() => Pending::Access,
             ApiServer::Ready | ApiServer::Unready | ApiServer::Absent | ApiServer::Unknown(_) => {
                 Pending::Nothing

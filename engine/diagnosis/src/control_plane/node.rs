@@ -21,6 +21,8 @@ pub(super) enum Refusal {
     Certificate,
     Unauthorized,
     Forbidden,
+    /// The server has accepted the connection, but hasn't answered.
+    Slow,
     Error,
 }
 
@@ -116,6 +118,7 @@ impl Refusal {
             "certificate" => Self::Certificate,
             "unauthorized" => Self::Unauthorized,
             "forbidden" => Self::Forbidden,
+            "slow" => Self::Slow,
             _ => Self::Error,
         }
     }
@@ -127,6 +130,7 @@ impl Refusal {
             Self::Certificate => "has no valid certificate for that address",
             Self::Unauthorized => "rejects the client certificate",
             Self::Forbidden => "denies access",
+            Self::Slow => "doesn't answer a request for a Secret within 4 s",
             Self::Error => "returns an error",
         }
     }

@@ -46,11 +46,12 @@ cd /etc/kubernetes || exit 0
 [ "$state" != unready ] && command -v openssl >/dev/null || exit 0
 [ "$(grep -csE '^ *(server|proxy-url|tls-server-name|client-key-data):' admin.conf)" = 2 ] || exit 0
 embedded() { sed -n "s/^ *$1-data: *//p" admin.conf | base64 -d; }
-# request HOST:PORT: the key only passes through a file descriptor.
+# request HOST:PORT: asks for a Secret that doesn't exist. An API server has a connection to etcd for each
+# kind of object, and may still be waiting for that one. The key only passes through a file descriptor.
 request() {
   host=$(printf %s "${1%:*}" | tr -d '[]')
   case $host in *:*) check=ip ;; *[!0-9.]*) check=hostname ;; *) check=ip ;; esac
-  printf 'GET /api/v1/namespaces/default HTTP/1.0\r\n\r\n' | timeout 4 openssl s_client -quiet -connect "$1" \
+  printf 'GET /api/v1/namespaces/default/secrets/runbook-probe HTTP/1.0\r\n\r\n' | timeout 4 openssl s_client -quiet -connect "$1" \
     -verify_return_error "-verify_$check" "$host" -CAfile /dev/fd/3 -cert /dev/fd/4 -key /dev/fd/5 2>&1
 } 3<<CA 4<<CERTIFICATE 5<<KEY
 $(embedded certificate-authority)
@@ -68,11 +69,12 @@ for file in admin.conf super-admin.conf kubelet.conf controller-manager.conf sch
   case $tried in *" $endpoint "*) continue ;; esac
   tried="$tried$endpoint "
   case $(request "$endpoint") in
-    *HTTP/1.?' 200'*) ;;
+    *HTTP/1.?' 200'* | *HTTP/1.?' 404'*) ;;
     *HTTP/1.?' 401'*) echo "refusal $endpoint unauthorized" ;;
     *HTTP/1.?' 403'*) echo "refusal $endpoint forbidden" ;;
     *HTTP/1.?' '*) echo "refusal $endpoint error" ;;
     *'verify error'*) echo "refusal $endpoint certificate" ;;
+    *'verify return'*) echo "refusal $endpoint slow" ;;
     *) echo "refusal $endpoint unreachable" ;;
   esac
 done

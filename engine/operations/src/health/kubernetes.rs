@@ -100,6 +100,10 @@ fn wait(
 ) -> Result<(), Failure> {
     let began = Instant::now();
     let mut last_unready = began;
+    if nodes.start().is_none() && nodes.pending() == Pending::ApiServer {
+        let limit = START.as_secs();
+        context.inform(format!("an API server may still be starting: waiting up to {limit} s"));
+    }
     while nodes.start().is_none() {
         match nodes.pending() {
             Pending::ApiServer if began.elapsed() < START => last_unready = Instant::now(),

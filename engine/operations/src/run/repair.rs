@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use runbook_diagnosis::{Cause, Finding, Health, Remedy, is_starting, warnings};
+use runbook_diagnosis::{Cause, Finding, Health, Remedy, is_starting, prevent_any_run, warnings};
 use runbook_model::advice::Job;
 use runbook_model::event::RunEnd;
 use runbook_model::final_changes::removals_in;
@@ -192,14 +192,15 @@ impl<'a> Repair<'a> {
         (advice, next)
     }
 
-    /// Whether Kubernetes works, for a cluster that has quorum and that no further run would change.
+    /// Whether Kubernetes works, once no further run would change etcd. None while etcd doesn't work, or
+    /// its data is in doubt: no API server should be started on that.
     pub fn check_kubernetes(
         &self,
         examination: &Examination,
         may_wait: bool,
     ) -> Result<Option<KubernetesState>, Failure> {
-        let view = &examination.view;
-        if !examination.findings.is_empty() && view.has_working_quorum() != Some(true) {
+        let Examination { view, findings, .. } = examination;
+        if !findings.is_empty() && Health::new(view, findings) != Health::Works {
             return Ok(None);
         }
         let earlier: Vec<_> = self.runs.iter().map(|run| &run.remedy.job).collect();
@@ -212,7 +213,10 @@ impl<'a> Repair<'a> {
         examination: &Examination,
         kubernetes: &KubernetesState,
     ) -> Option<NextRun> {
-        let remedy = kubernetes.start.clone().filter(|_| !self.has_failed())?;
+        if self.has_failed() || prevent_any_run(&examination.findings) {
+            return None;
+        }
+        let remedy = kubernetes.start.clone()?;
         let planned = plan_choice(examination, &remedy, &self.allowed, self.context).ok()?;
         Some(NextRun { planned, remedy, state: State::new() })
     }

@@ -276,3 +276,21 @@ fn a_snapshot_is_compared_with_the_quota_that_the_restore_sets() {
         }
     }
 }
+
+#[test]
+fn only_a_pod_without_a_process_may_cost_its_kubelet_a_restart() {
+    for is_idle in [false, true] {
+        let plan = crate::programs::planned(
+            "start",
+            "",
+            |needs| installed_by(kubeadm, needs),
+            |facts| {
+                let pods =
+                    facts.services.values_mut().filter_map(|found| found.static_pod.as_mut());
+                pods.for_each(|pod| pod.is_idle = is_idle);
+            },
+        );
+        let said = changes(&plan.unwrap(), "etcd2").concat();
+        assert_eq!(said.contains("restart the kubelet"), is_idle, "{said}");
+    }
+}

@@ -70,7 +70,8 @@ pub(super) fn change_state(
         }
         (ServiceState::Stopped, false) => ("stop", unchanged(format!("stopped, {kept}")), None),
         (ServiceState::Running | ServiceState::Reloaded, true) if pod.is_idle => {
-            ("start", changes("not running -> running, without the kubelet's back-off"), None)
+            let change = changes("not running -> running, without the kubelet's back-off");
+            ("start", change, Some(ServiceState::Running))
         }
         (ServiceState::Running | ServiceState::Reloaded, true) => {
             ("start", unchanged("running"), None)
@@ -88,11 +89,19 @@ pub(super) fn change_state(
     let may_restart_kubelet =
         state != ServiceState::Stopped && !matches!(change, Change::None { .. });
     let kubelet = if may_restart_kubelet { KUBELET_RESTART } else { "" };
+    let mut undo: Vec<_> = undo.map(to).into_iter().collect();
+    // The manifest of an idle pod only has to be back in place: the pod may have been crashing.
+    if is_running
+        && state == ServiceState::Running
+        && let Some((_, wait_s)) = undo.first_mut().and_then(Action::service_state_mut)
+    {
+        *wait_s = 0;
+    }
     ActionDraft {
         summary: format!("{word} static pod {name}{kubelet}"),
         action: to(state),
         change,
-        undo: undo.map(to).into_iter().collect(),
+        undo,
     }
 }
 

@@ -197,7 +197,7 @@ pub const REFUSED: &[RefusalCase] = &[
     row(("replace", &[("member", "etcd3"), ("with", "etcd9")]), Formed(3, 3), 10, &["the inventory has no host `etcd9`"]),
     row(("replace", &[("member", "etcd3"), ("with", "etcd1")]), Formed(3, 3), 3, &["`etcd1` is already a member of the cluster", "choose a host that isn't a member yet"]),
     row(("member-update", &[("port", "2380")]), Formed(3, 3), 10, &["the runbook `member-update` has no parameter `port`"]),
-    row(("upgrade", &[("version", "3.7.4"), ("to", "m.db")]), Formed(3, 3), 3, &["the inventory installs nothing (etcd_install=present)", "install etcd 3.5.36 there first"]),
+    row(("upgrade", &[("version", "3.7.4"), ("to", "m.db")]), Formed(3, 3), 3, &["the inventory installs nothing (etcd_install=present)", "install etcd 3.5.37 there first"]),
     row(("upgrade", &[("version", "3.9.0"), ("to", "m.db")]), Formed(3, 3), 3, &["etcd 3.9.0 is newer than 3.7"]),
     row(("downgrade", &[("version", "3.4.23"), ("to", "m.db")]), Formed(3, 3), 3, &["3.4.23 can't read their data", "restore a backup"]),
     row(UPGRADE, Formed(3, 3), 3, &["the inventory installs nothing (etcd_install=present)", "install etcd 3.5.17 there first"]),
