@@ -188,7 +188,7 @@ fn upgrades_through_three_minor_versions_lose_no_write() {
     cluster.write_inventory("3.inv", &[1, 2, 3], FROM_DIRECTORY);
     let up = ["exec", "upgrade", "-i", "3.inv", "--yes", "-e", "version=3.7.4"];
     let missing =
-        ["no archive of etcd 3.6.17", "only 3.5.36, 3.7.4", "download `etcd-v3.6.17-linux-"];
+        ["no archive of etcd 3.6.18", "only 3.5.36, 3.7.4", "download `etcd-v3.6.18-linux-"];
     cluster.assert_refuses(10, &up, &missing);
     fill(&archives, &["3.5.36", "3.6.17", "3.7.4"]);
     let last = archives.join(archive("3.7.4").file_name().unwrap());
@@ -224,9 +224,9 @@ const BAD_STATES: [BadState; 2] = [
         version: "3.5.36",
         cause: ("2", &["set", "/old", "value"]),
         refused: &[
-            ("", "3.5.5", 3, &["different data", "use 3.5.36 instead"]),
-            ("", "3.6.4", 3, &["may not start", "use 3.6.17 instead"]),
-            ("", "3.7.3", 3, &["may not start", "use 3.7.4 instead"]),
+            ("", "3.5.5", 3, &["different data", "use 3.5.37 instead"]),
+            ("", "3.6.4", 3, &["may not start", "use 3.6.18 instead"]),
+            ("", "3.7.3", 3, &["may not start", "use 3.7.5 instead"]),
             (V2_API, "3.6.17", 3, &["keys of the v2 API"]),
             ("", "3.6.17", 3, &["keys of the v2 API", "delete the v2 data"]),
         ],

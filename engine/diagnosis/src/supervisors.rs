@@ -204,11 +204,9 @@ impl<'a> Supervisors<'a> {
     pub fn obstacle(&self, view: &View) -> Option<Finding> {
         if self.is_wanted_pod() {
             let line = self.lines(Speaker::Kubelet, REPEATED_S).next().filter(|line| {
-                // The kubelet says that of a pod whose manifest was moved away while it started.
-                if line.text.contains("context canceled") {
-                    return false;
-                }
-                !line.text.contains(BACKOFF) && !line.text.contains("Probe failed")
+                // A start is canceled if the manifest was moved away meanwhile.
+                let harmless = [BACKOFF, "Probe failed", "context canceled"];
+                !harmless.iter().any(|text| line.text.contains(text))
             })?;
             let lacks_image = ["ErrImage", "ImagePull", "InvalidImageName"]
                 .iter()
