@@ -16,7 +16,10 @@ use crate::support::Sandbox;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// Options of other programs that texts mention.
-const FOREIGN_OPTIONS: [&str; 47] = [
+const FOREIGN_OPTIONS: [&str; 50] = [
+    "--kubernetes-version",
+    "--apiserver-advertise-address",
+    "--apiserver-cert-extra-sans",
     "--ignore-not-found",
     "--purge",
     "--decrypt",
