@@ -225,7 +225,9 @@ impl<'a> Situation<'a> {
                 )
             };
             let at = all.iter().position(changes_members).unwrap_or(all.len());
-            all.splice(at..at, from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
+            if !self.has(Cause::NotMounted) {
+                all.splice(at..at, from_copy(&backup, view));
+            }
         } else if let Some(backup) = last_good_backup(view) {
             all.extend(from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
         }

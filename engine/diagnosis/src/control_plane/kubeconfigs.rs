@@ -20,7 +20,10 @@ pub(super) fn task(host: &HostName, node: &Node, view: &View) -> Option<Finding>
     let address = view.specs[host].address.parse::<IpAddr>().ok();
 
     if has_moved(node, &view.facts(host)?.addresses) {
-        let command = address.filter(|_| node.has_ca_key).map(|new| move_to(new, node, &broken));
+        let command = match address {
+            Some(new) if node.has_ca_key => Some(move_to(new, node, &broken)),
+            Some(_) | None => None,
+        };
         let task = "give the API server a certificate for the node's new address, and put that address into its manifest and the node's kubeconfigs. \
             If `controlPlaneEndpoint` has an old address, change it on the workers, and in the ConfigMaps kubeadm-config, kube-proxy and cluster-info";
         return Some(finding.with_task(task).done_by(command));

@@ -103,7 +103,9 @@ impl Nodes<'_> {
 
         let faults = self.faults().join("; ");
         if !ready.is_empty() && faults.is_empty() {
-            format!("Kubernetes works: the API server is ready on {}", names(&ready))
+            let has_tried_all = ready.iter().all(|host| self.nodes[*host].has_tried_admin_conf());
+            let doubt = if has_tried_all { "" } else { "; admin.conf wasn't checked" };
+            format!("Kubernetes works: the API server is ready on {}{doubt}", names(&ready))
         } else if ready.iter().any(is_usable) {
             format!("Kubernetes works only in part: {faults}")
         } else if !ready.is_empty() {

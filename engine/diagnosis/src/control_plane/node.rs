@@ -89,6 +89,10 @@ impl Node {
         node
     }
 
+    pub(super) fn has_tried_admin_conf(&self) -> bool {
+        self.kubeconfigs.iter().any(|(file, _)| file == ADMIN_CONF)
+    }
+
     /// `admin.conf` is the first. The other files have credentials of their own, which weren't tried.
     pub(super) fn broken_kubeconfigs(&self) -> Vec<BrokenKubeconfig<'_>> {
         let broken = self.kubeconfigs.iter().filter_map(|(file, endpoint)| {

@@ -27,7 +27,10 @@ fn kubernetes_only_works_if_every_pod_runs_and_every_kubeconfig_works() {
     let view = healthy_cluster(3);
     let scheduler = "ready\nkubeconfig scheduler.conf a:1\nrefusal a:1";
     for (outputs, start) in [
-        (["ready", "ready"], "Kubernetes works: the API server is ready on etcd1, etcd2"),
+        (
+            ["ready", "ready"],
+            "Kubernetes works: the API server is ready on etcd1, etcd2; admin.conf wasn't",
+        ),
         (["ready", IDLE], "Kubernetes works only in part: the API server isn't ready on etcd2"),
         (["ready\nidle kube-scheduler", "absent"], "Kubernetes works only in part: kube-scheduler"),
         ([&format!("{scheduler} certificate"), "absent"], "Kubernetes works only in part: sched"),

@@ -251,7 +251,7 @@ fn plan_as_requested(
     Ok((planned, needed))
 }
 
-pub(super) fn first_problem(failure: Failure) -> String {
+pub(crate) fn first_problem(failure: Failure) -> String {
     let Some(report) = failure.reports.into_iter().next() else {
         return "it can't be planned".to_owned();
     };

@@ -15,7 +15,7 @@ use super::start::execute_plan;
 use super::supervise::Questions;
 use crate::cluster::observe::denial;
 use crate::context::{Context, Failure, exit};
-use crate::health::advice::{Allowed, plan_choice, plan_remedy};
+use crate::health::advice::{Allowed, first_problem, plan_choice, plan_remedy};
 use crate::health::examination::{Depth, Examination, examine};
 use crate::health::kubernetes::{self, KubernetesState};
 use crate::health::next_step::missing_ca;
@@ -217,8 +217,14 @@ impl<'a> Repair<'a> {
             return None;
         }
         let remedy = kubernetes.start.clone()?;
-        let planned = plan_choice(examination, &remedy, &self.allowed, self.context).ok()?;
-        Some(NextRun { planned, remedy, state: State::new() })
+        match plan_choice(examination, &remedy, &self.allowed, self.context) {
+            Ok(planned) => Some(NextRun { planned, remedy, state: State::new() }),
+            Err(failure) => {
+                let why = first_problem(failure);
+                self.context.warn_once(&format!("the control plane can't be started: {why}"));
+                None
+            }
+        }
     }
 
     /// Reads the CA's key from a host if the advice needs it. Returns whether it did.
