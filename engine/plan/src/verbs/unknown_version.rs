@@ -34,24 +34,32 @@ pub(super) fn fault(
         return None;
     }
     let unknown = releases::describe_unknown(version);
-    let data = version_of_data(context, spec);
-    let Some(data) = data.filter(|data| releases::unknown_move(*data, version).is_some()) else {
+    let host = &spec.host;
+    let other_release =
+        format!("use a release of runbook that knows etcd {}.{}", version.major, version.minor);
+    let is_new = !is_joining(context, spec)
+        && !keeps_data(context, spec)
+        && !context.call.run.checked.restores_data();
+    let data = if is_new { Some(version) } else { version_of_data(context, spec) };
+    let Some(data) = data else {
+        return Some(Fault {
+            why: format!("`{host}` can't start with data of an unknown version: its {unknown}"),
+            help: format!("install the etcd that wrote the data on `{host}`, or {other_release}"),
+        });
+    };
+    if releases::unknown_move(data, version).is_none() {
         notes.push(format!("{unknown}, so its faults and settings aren't checked"));
         return None;
-    };
+    }
 
-    let host = &spec.host;
     let (major, minor) = data.series();
     Some(Fault {
         why: format!("`{host}` can't start with data of etcd {major}.{minor}: its {unknown}"),
-        help: format!(
-            "install etcd {major}.{minor} on `{host}`, or use a release of runbook that knows etcd {}.{}",
-            version.major, version.minor
-        ),
+        help: format!("install etcd {major}.{minor} on `{host}`, or {other_release}"),
     })
 }
 
-/// The version of the data that the member starts with. None in a new cluster, or if it's unknown.
+/// The version of the data that the member starts with. None if it can't be read.
 fn version_of_data(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<Version> {
     let on_disk = |host: &HostName| {
         let database = context.observed.stored_data(host)?.sound_database()?;
@@ -66,9 +74,6 @@ fn version_of_data(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<Versi
         return ran
             .or_else(|| joining_version::of_cluster(context))
             .or_else(|| on_disk(&spec.host));
-    }
-    if !context.call.run.checked.restores_data() {
-        return None;
     }
 
     // A recovery only saves its snapshot during the run.

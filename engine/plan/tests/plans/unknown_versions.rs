@@ -4,6 +4,7 @@ use runbook_model::action::Action;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::sha256;
 use runbook_model::plan::Plan;
+use runbook_model::stored::{StoredData, StoredDatabase};
 use runbook_model::view::{Needs, View};
 
 use crate::other_tools::hosts;
@@ -51,6 +52,27 @@ fn it_only_starts_with_data_of_its_own_version() {
         let warnings = plan(runbook, base, "3.8").unwrap().warnings;
         assert!(warnings.concat().contains(NEWER), "{runbook}: {warnings:?}");
     }
+}
+
+#[test]
+fn a_stopped_member_only_starts_with_it_if_its_database_shows_that_version() {
+    let start = |data: Option<&str>| {
+        let base = |needs: &Needs| {
+            let mut view = view::failed(needs);
+            for tool in view.hosts.values_mut().flatten().flat_map(|facts| &mut facts.tools) {
+                "3.8.0".clone_into(&mut tool.version);
+            }
+            let database =
+                StoredDatabase { needs_version: data.map(str::to_owned), ..Default::default() };
+            let stored = StoredData { database: Some(Ok(database)), ..StoredData::default() };
+            view.stored.extend(view.hosts.keys().map(|host| (host.clone(), Ok(stored.clone()))));
+            view
+        };
+        planned("start", "", base, |_| {})
+    };
+    assert_refused(start(Some("3.7")), &["data of etcd 3.7", NEWER]);
+    assert_refused(start(None), &["data of an unknown version", NEWER]);
+    assert!(start(Some("3.8")).unwrap().warnings.concat().contains(NEWER));
 }
 
 #[test]
