@@ -13,8 +13,8 @@ use crate::expr::Expr;
 use crate::parse::{MAX_BYTES, StepCache, parse_source, plain};
 use crate::span::{Node, Span};
 
-/// Maximum number of files, including the runbook itself.
-const MAX_FILES: usize = 64;
+/// Maximum number of files, besides the runbook itself.
+const MAX_IMPORTS: usize = 64;
 
 /// A runbook and its imports. Files have the same indexes as their source texts: 0 is the runbook.
 #[derive(Debug, Default)]
@@ -224,11 +224,8 @@ impl ProgramLoader<'_> {
             return Some(known);
         }
         let bytes: usize = self.sources.iter().map(|s| s.text.len()).sum();
-        let exceeded = if self.sources.len() == MAX_FILES {
-            Some((
-                Code::TooManyItems,
-                format!("the runbook consists of more than {MAX_FILES} files"),
-            ))
+        let exceeded = if self.sources.len() > MAX_IMPORTS {
+            Some((Code::TooManyItems, format!("the runbook imports more than {MAX_IMPORTS} files")))
         } else if bytes + found.text.len() > MAX_BYTES {
             let message = "the runbook and its imports are larger than 4 MiB".to_owned();
             Some((Code::TooLarge, message))

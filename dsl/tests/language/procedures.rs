@@ -78,7 +78,7 @@ fn limits_the_number_of_imports() {
     let problems = check_text(&text, &loader).unwrap_err();
     let found = problems.iter().any(|d| d.code() == Code::TooManyItems);
     assert!(found, "{problems:#?}");
-    assert!(loader.0.get() <= 64);
+    assert_eq!(loader.0.get(), 65, "the manual allows 64");
 }
 
 /// Returns files of 1 MiB.
