@@ -36,7 +36,7 @@ mod verbs;
 use expressions::{
     aggregates, budget, conditions, conversions, etcd_packages, eval, freshness, guards,
     host_values, key_values, member, member_state, outdated, program, secret, select, template,
-    template_hosts, tree, value, version_path,
+    template_hosts, template_limits, tree, value, version_path,
 };
 use files::{excerpts, host_files, patches, paths, shown_files};
 use inputs::{

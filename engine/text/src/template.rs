@@ -20,6 +20,10 @@ pub const PYTHON_METHODS: &str = "capitalize center count endswith find format g
     lower lstrip partition removeprefix removesuffix replace rfind rindex rjust rpartition rsplit \
     rstrip split splitlines startswith strip title upper values zfill";
 
+/// How deeply lists and mappings may be nested in a value.
+pub const MAX_VALUE_DEPTH: usize = 128;
+pub const TOO_DEEP: &str = "its value contains itself, or is nested too deeply";
+
 /// Operators, dots and brackets in one tag.
 const MAX_OPERATORS: usize = 300;
 /// Branches of one `if`.

@@ -2,6 +2,8 @@
 
 use std::cell::{Cell, RefCell};
 
+use runbook_text::template::{MAX_VALUE_DEPTH, TOO_DEEP};
+
 use super::{Fault, Outcome, Value};
 
 /// An operation is a step, and so is each item that it reads or makes.
@@ -10,7 +12,6 @@ const BYTES_PER_STEP: usize = 16;
 const TEXT_BYTES: usize = 4 << 20;
 /// Expressions, blocks and macros that wait for each other.
 const CALL_DEPTH: usize = 320;
-const VALUE_DEPTH: usize = 128;
 
 #[derive(Default)]
 pub struct Budget {
@@ -97,8 +98,8 @@ impl Budget {
 }
 
 pub const fn check_depth(depth: usize) -> Outcome<()> {
-    match depth > VALUE_DEPTH {
-        true => Err(Fault::Limit("its value contains itself, or is nested too deeply")),
+    match depth > MAX_VALUE_DEPTH {
+        true => Err(Fault::Limit(TOO_DEEP)),
         false => Ok(()),
     }
 }

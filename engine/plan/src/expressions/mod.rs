@@ -20,6 +20,7 @@ pub(crate) mod secret;
 pub(crate) mod select;
 pub(crate) mod template;
 pub(crate) mod template_hosts;
+pub(crate) mod template_limits;
 pub(crate) mod tree;
 pub(crate) mod value;
 pub(crate) mod version_path;

@@ -17,7 +17,7 @@ use runbook_model::condition::{HostValue, Reading};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::secret::{SIZE_LIMIT, SecretFile, SecretText};
 use runbook_model::view::View;
-use runbook_text::template::ENV_FILTER;
+use runbook_text::template::{ENV_FILTER, TOO_DEEP};
 use serde_json::{Map, Value as Json, json};
 
 use crate::budget::PLAN_TEXTS;
@@ -27,12 +27,13 @@ use crate::eval::{EvalScope, eval};
 use crate::freshness;
 use crate::outdated::Outdated;
 use crate::secret::Secret;
+use crate::template_limits::TOO_LARGE;
 use crate::value::Value;
 use crate::{host_values, hosts, member};
-use crate::{member_state, template_hosts};
+use crate::{member_state, template_hosts, template_limits};
 
 /// The number of steps that a template may take, so that an endless loop becomes an error.
-const FUEL: u64 = 1_000_000;
+const FUEL: u64 = 2_000_000;
 
 /// The template for members' environment files.
 pub(crate) const CONFIG_TEMPLATE: &str = "etcd.conf.j2";
@@ -274,7 +275,8 @@ pub(crate) fn render_secret(
     }
     let text = render_text(name, &file.template, &values).map_err(|error| {
         // Other details may quote a value.
-        let detail = error.detail().filter(|detail| *detail == NOT_A_BOOLEAN);
+        let detail =
+            error.detail().filter(|detail| [NOT_A_BOOLEAN, TOO_DEEP, TOO_LARGE].contains(detail));
         failure(name, host, error_text(&error, detail))
     })?;
     if text.len() as u64 > SIZE_LIMIT {
@@ -295,12 +297,13 @@ fn render_text(
     env.set_undefined_behavior(UndefinedBehavior::Strict);
     env.set_auto_escape_callback(|_| AutoEscape::None);
     let syntax = SyntaxConfig::builder().trim_blocks(true).keep_trailing_newline(true).build()?;
+    let text = template_limits::with_checks(text, syntax.clone(), &mut env)?;
     env.set_syntax(syntax);
     env.set_fuel(Some(FUEL));
     runbook_inventory::add_ansible_to(&mut env);
     env.add_filter(ENV_FILTER, |value: String| environment_file::quote(&value));
     let mut output = Output::default();
-    let template = env.template_from_named_str(name, text)?;
+    let template = env.template_from_named_str(name, &text)?;
     template.render_captured_to(template_hosts::with_hosts(values), &mut output)?;
     Ok(String::from_utf8_lossy(&output.0).into_owned())
 }
@@ -364,6 +367,39 @@ mod tests {
     }
 
     #[test]
+    fn limits_the_values_that_a_template_builds() {
+        let in_loop = |value: &str| {
+            let start = "{% set ns = namespace(x=[]) %}\n{% for i in range(50000) %}";
+            format!("{start}{{% set ns.x = {value} %}}{{% endfor %}}{{{{ ns.x }}}}")
+        };
+        let in_macro = "\n{% macro f(x, n=9) %}{{ f([x] * 100, n - 1) if n else x }}{% endmacro %}";
+        for (text, why) in [
+            (in_loop("[ns.x]"), TOO_DEEP),
+            (in_loop("{'a': ns.x}"), TOO_DEEP),
+            (in_loop("ns"), TOO_DEEP),
+            (in_loop("[ns.x] * 100"), TOO_LARGE),
+            (format!("{in_macro}{{{{ f([]) }}}}"), TOO_LARGE),
+        ] {
+            let error = render_with(&text, json!({})).unwrap_err().to_string();
+            assert!(error.contains(&format!("{why} (line 2)")), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn the_checks_of_values_change_no_output() {
+        for (text, expected) in [
+            ("a {% set x, y = 1, 2 -%}  \n {{ x }}{% set z = y%}\n{{ z }}", "a 12"),
+            ("{% set x = 1 +%}\n{{ x }}", "\n1"),
+            ("{% set x = nobody %}{{ x is defined }}", "False"),
+            ("{% set x | replace('a', 'b', count=1) %}aa{% endset %}{{ x }}", "ba"),
+            ("{% macro f(a, b=(not true)) %}{{ a is defined }}{% endmacro %}{{ f() }}", "False"),
+            ("{% raw %}{% set x = 1 %}{% endraw %}", "{% set x = 1 %}"),
+        ] {
+            assert_eq!(render_with(text, json!({})).unwrap(), expected, "{text}");
+        }
+    }
+
+    #[test]
     fn refuses_undefined_names_and_endless_loops() {
         let undefined = render_with("{{ nobody.x }}", serde_json::json!({})).unwrap_err();
         assert!(undefined.to_string().contains("line 1"), "{undefined}");
@@ -371,7 +407,7 @@ mod tests {
         assert!(missing.to_string().contains("undefined"), "{missing}");
         let text = "{% for a in range(9999) %}{% for b in range(9999) %}{% endfor %}{% endfor %}";
         let endless = render_with(text, serde_json::json!({})).unwrap_err();
-        assert!(endless.to_string().contains("more than 1000000 steps"), "{endless}");
+        assert!(endless.to_string().contains("more than 2000000 steps"), "{endless}");
     }
 
     #[test]
