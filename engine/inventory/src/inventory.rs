@@ -46,6 +46,8 @@ pub struct Inventory {
     pub(crate) secret_flow: Arc<Mutex<SecretFlow>>,
     /// A variable that has used up its budget isn't evaluated again for each host.
     pub(crate) too_costly: Arc<Mutex<Vec<(Attempt, Problem)>>>,
+    /// See [`Inventory::shared_hosts_of`].
+    group_hosts: Arc<Mutex<HashMap<String, Arc<IndexSet<String>>>>>,
 }
 
 /// A variable's name and place, and whether it was only traced.
@@ -108,6 +110,7 @@ impl Inventory {
             decrypted: Arc::default(),
             secret_flow: Arc::default(),
             too_costly: Arc::default(),
+            group_hosts: Arc::default(),
         };
         inventory.host_names =
             inventory.hosts_below("all").into_iter().map(HostName::new).collect();
@@ -195,6 +198,14 @@ impl Inventory {
         self.groups
             .contains_key(group)
             .then(|| self.hosts_below(group).into_iter().map(HostName::new).collect())
+    }
+
+    /// The same hosts, collected only once: a template may ask for them on each host.
+    pub(crate) fn shared_hosts_of(&self, group: &str) -> Option<Arc<IndexSet<String>>> {
+        self.groups.get(group)?;
+        let mut known = self.group_hosts.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let collect = || Arc::new(self.hosts_below(group).into_iter().map(str::to_owned).collect());
+        Some(Arc::clone(known.entry(group.to_owned()).or_insert_with(collect)))
     }
 
     /// The groups of a host, including inherited ones: `all` first, then in order of increasing

@@ -49,6 +49,9 @@ impl<'a> Interpreter<'a> {
     }
 
     fn eval_node(&mut self, expression: &'a Expr<'a>) -> Outcome {
+        if let Some(value) = self.look_into_group(expression) {
+            return Ok(value);
+        }
         match expression {
             Expr::Var(variable) => self.name(variable.id),
             Expr::Const(constant) => self.constant(&constant.value),

@@ -10,6 +10,7 @@ mod expressions;
 mod filters;
 mod for_minijinja;
 mod formatting;
+mod groups;
 mod macros;
 mod methods;
 mod operators;

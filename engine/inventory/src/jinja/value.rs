@@ -2,8 +2,9 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::Arc;
 
-use indexmap::IndexMap;
+use indexmap::{IndexMap, IndexSet};
 use serde_json::Value as Json;
 
 use super::budget::check_depth;
@@ -65,6 +66,10 @@ pub trait Names {
     fn names(&self) -> Outcome<Vec<String>>;
     /// The value may be lazy.
     fn get(&self, name: &str) -> Outcome<Option<Value>>;
+    /// The value without a copy of it, if it's a list of different texts that no template has changed.
+    fn shared_list(&self, _name: &str) -> Option<Arc<IndexSet<String>>> {
+        None
+    }
 }
 
 impl From<&str> for Value {

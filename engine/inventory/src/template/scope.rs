@@ -1,7 +1,9 @@
 //! The names that a template can use. Each is evaluated when the template reaches it.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
+use indexmap::IndexSet;
 use runbook_model::host::HostName;
 
 use super::Evaluation;
@@ -129,5 +131,12 @@ impl Names for Groups {
         let hosts = self.1.get(&key)?;
         hosts.iter().try_for_each(|hosts| self.0.budget.measure(hosts))?;
         Ok(hosts)
+    }
+
+    fn shared_list(&self, name: &str) -> Option<Arc<IndexSet<String>>> {
+        match self.1.get(&Value::from(name)) {
+            Ok(None) => self.0.inventory.shared_hosts_of(name),
+            Ok(Some(_)) | Err(_) => None,
+        }
     }
 }

@@ -106,6 +106,29 @@ fn options_of_ansible_have_their_defaults() {
 }
 
 #[test]
+fn a_look_into_a_group_gives_the_same_as_its_list() {
+    for question in [
+        "G[0]",
+        "G[-1]",
+        "G[9] | default('none')",
+        "G | first",
+        "G | last",
+        "G | length",
+        "inventory_hostname in G",
+        "'z' not in G",
+        "G.index(inventory_hostname)",
+    ] {
+        let [direct, of_list] = ["groups['web']", "(groups['web'] | list)"].map(|group| {
+            let x = format!("{{{{ {} }}}}", question.replace('G', group));
+            let text = format!("[web]\nc\na\nb\n[web:vars]\nx=\"{x}\"\n");
+            let inventory = read("hosts.ini", text.as_bytes()).unwrap();
+            inventory.value(&HostName::new("a"), "x").unwrap().unwrap().value
+        });
+        assert_eq!(direct, of_list, "{question}");
+    }
+}
+
+#[test]
 fn every_way_to_grow_meets_the_budget() {
     let repeated = |start: &str, step: &str| {
         format!(
