@@ -498,6 +498,9 @@ pub struct FileFacts {
     /// When a secret file was last written, seconds since the epoch.
     #[serde(default)]
     pub modified_s: Option<i64>,
+    /// Only in predictions.
+    #[serde(skip)]
+    pub lines: Option<Box<crate::line::LineIndex>>,
 }
 
 impl FileFacts {

@@ -97,6 +97,11 @@ impl FileContent {
 
     /// The file once it's written, except for its access.
     pub fn facts(&self) -> FileFacts {
+        self.facts_with(None)
+    }
+
+    /// `lines` is the index of an edited text, which has its digest.
+    pub(crate) fn facts_with(&self, lines: Option<crate::line::LineIndex>) -> FileFacts {
         let is_signed = self.text().is_some_and(|text| text.starts_with(SIGNATURE));
         let text_file = |digest: String, is_recorded: bool| FileFacts {
             kind: FileKind::File,
@@ -109,7 +114,13 @@ impl FileContent {
         };
         match self {
             FileContent::Text(text) => text_file(sha256(text.as_bytes()), true),
-            FileContent::Edited { text } => text_file(sha256(text.as_bytes()), false),
+            FileContent::Edited { text } => match lines {
+                Some(index) => {
+                    let file = text_file(index.sha256(), false);
+                    FileFacts { lines: Some(Box::new(index)), ..file }
+                }
+                None => text_file(sha256(text.as_bytes()), false),
+            },
             FileContent::Patched(patch) => text_file(patch.sha256.clone(), patch.is_own),
             FileContent::Secret(file) => FileFacts {
                 kind: FileKind::File,

@@ -185,7 +185,11 @@ fn write_content(host: &mut HostFacts, path: &str, content: &FileContent, access
             None => write_file(host, path, access, content.facts()),
         };
     }
-    write_file(host, path, access, content.facts());
+    let lines = match (content, host.files.get_mut(path)) {
+        (FileContent::Edited { text }, Some(old)) => old.take_index_for(text),
+        _ => None,
+    };
+    write_file(host, path, access, content.facts_with(lines));
     static_pod::add_stopped_pod(host, path, content);
     read_again(host, path, content.text().unwrap_or_default());
 }
@@ -296,7 +300,7 @@ fn set_line(
             return;
         }
     };
-    let text = with_line(old, line, pattern);
+    let text = found.with_line(line, pattern).unwrap_or_else(|| with_line(old, line, pattern));
     if text != old {
         write_content(host, path, &FileContent::Edited { text }, &access);
     }

@@ -1,6 +1,12 @@
 //! What `line` does to a text. Hosts do the same with `grep -P`.
 
+use std::collections::HashSet;
+use std::sync::Arc;
+
 use regex::bytes::{Regex, RegexBuilder};
+use sha2::{Digest as _, Sha256};
+
+use crate::facts::FileFacts;
 
 /// Compiles a pattern that matches bytes, as it does on hosts.
 ///
@@ -76,9 +82,95 @@ pub fn with_line(text: &str, line: Option<&str>, pattern: Option<&str>) -> Strin
     [lines, "\n", line, "\n"].concat()
 }
 
+/// The lines and the unfinished digest of a predicted file. Without them, a loop that appends lines
+/// would search and hash the whole file in each round.
+#[derive(Clone, Debug, Default)]
+pub struct LineIndex {
+    lines: Arc<HashSet<String>>,
+    digest: Sha256,
+}
+
+/// It only repeats the file's content.
+impl PartialEq for LineIndex {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for LineIndex {}
+
+impl LineIndex {
+    pub(crate) fn sha256(&self) -> String {
+        hex::encode(self.digest.clone().finalize())
+    }
+
+    /// Adds whole lines at the end of the file.
+    fn append(&mut self, text: &str) {
+        self.digest.update(text);
+        Arc::make_mut(&mut self.lines).extend(text.split_terminator('\n').map(str::to_owned));
+    }
+}
+
+impl FileFacts {
+    fn line_index(&self) -> Option<&LineIndex> {
+        self.lines.as_deref().filter(|index| self.sha256 == Some(index.sha256()))
+    }
+
+    /// [`with_line`] for this file's content. None if that is unknown.
+    pub fn with_line(&self, line: Option<&str>, pattern: Option<&str>) -> Option<String> {
+        let text = self.content.as_deref()?;
+        Some(match (line, pattern, self.line_index()) {
+            (Some(line), None, Some(index)) if !index.lines.contains(line) => {
+                [text, line, "\n"].concat()
+            }
+            _ => with_line(text, line, pattern),
+        })
+    }
+
+    /// The index for the file's `new` content, if that only has further lines.
+    pub(crate) fn take_index_for(&mut self, new: &str) -> Option<LineIndex> {
+        let old =
+            self.content.as_deref().filter(|old| old.ends_with('\n') && new.ends_with('\n'))?;
+        let added = new.strip_prefix(old)?;
+        let is_current = self.line_index().is_some();
+        let mut index = self.lines.take().filter(|_| is_current).map(|index| *index);
+        let whole = || {
+            let mut index = LineIndex::default();
+            index.append(old);
+            index
+        };
+        index.get_or_insert_with(whole).append(added);
+        index
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::action::{Access, Action};
+    use crate::facts::{HostFacts, sha256};
+
+    #[test]
+    fn a_predicted_file_is_the_same_with_its_index() {
+        let mut host = HostFacts::default();
+        let mut text = String::new();
+        let edits =
+            [("a", ""), ("b", ""), ("c", ""), ("b", ""), ("d", "^b"), ("b", ""), ("e", "^z")];
+        for (line, pattern) in edits {
+            let pattern = Some(pattern).filter(|pattern| !pattern.is_empty());
+            text = with_line(&text, Some(line), pattern);
+            let action = Action::Line {
+                path: "/f".to_owned(),
+                line: Some(line.to_owned()),
+                pattern: pattern.map(str::to_owned),
+                access: Access { mode: 0o644, owner: None, group: None },
+            };
+            crate::effects::apply(&mut host, &action);
+            assert_eq!(host.files["/f"].content.as_ref(), Some(&text));
+            assert_eq!(host.files["/f"].sha256, Some(sha256(text.as_bytes())));
+        }
+        assert!(host.files["/f"].line_index().is_some());
+    }
 
     #[test]
     fn replaces_the_last_match_or_adds_the_line() {

@@ -66,7 +66,12 @@ pub(super) fn set(
     }
     let is_absent = found.kind == FileKind::Absent;
     let old = found.content.as_deref().or(is_absent.then_some(""));
-    let change = match old.map(|old| (old, with_line(old, line.as_deref(), pattern.as_deref()))) {
+    let new = if is_absent {
+        Some(with_line("", line.as_deref(), pattern.as_deref()))
+    } else {
+        found.with_line(line.as_deref(), pattern.as_deref())
+    };
+    let change = match old.zip(new) {
         None => Change::Unknown {
             why: "the file is secret, too large to compare, or not text".to_owned(),
         },

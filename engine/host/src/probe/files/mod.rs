@@ -262,6 +262,7 @@ impl ProbeAnswers<'_> {
                 secret,
                 modified_s: modified_s.filter(|_| secret),
                 target: self.targets.get(&path).cloned(),
+                lines: None,
             };
             self.facts.files.insert(query.path.clone(), facts);
         }
