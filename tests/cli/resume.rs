@@ -138,10 +138,34 @@ fn refuses_a_changed_inventory_unless_passed() {
 }
 
 #[test]
-fn names_hosts_missing_from_the_inventory() {
+fn a_host_that_has_left_the_inventory_counts_as_unreachable() {
     let fixture = failed_run(&["-i", "web.inv"], HOSTS);
-    fixture.sandbox.write("web.inv", HOSTS.replace("h2\n", "").as_bytes());
+    fixture.sandbox.write("go", b"");
+    fixture.sandbox.write("web.inv", HOSTS.replace("h1\nh2\n", "other\n").as_bytes());
     fixture.sandbox.runbook(&["resume", "last"]).assert_stderr(10, &["h2"]);
+
+    fixture.sandbox.write("web.inv", HOSTS.replace("h2\n", "").as_bytes());
+    let output = fixture.sandbox.runbook(&["resume", "last"]);
+    output.assert_stderr(4, &["`h2` has left the inventory", "--override attested-dead"]);
+    let words = ["resume", "last", "--override=attested-dead", "--reason=test"];
+    fixture.sandbox.runbook(&words).assert_stderr(0, &[]);
+    assert!(fixture.has_file("h1.second") && !fixture.has_file("h2.second"));
+}
+
+#[test]
+fn a_damaged_journal_is_continued_from_the_hosts_copies() {
+    let fixture = failed_run(&["-i", "web.inv"], HOSTS);
+    let path = format!("state/runs/{}/journal.jsonl", run_id(&fixture));
+    let mut damaged = journal(&fixture).into_bytes();
+    let end = damaged.len() - 100;
+    damaged[end - 512..end].fill(0);
+    fixture.sandbox.write(&path, &damaged);
+    fixture.sandbox.write("go", b"");
+
+    fixture.sandbox.runbook(&["show", "last"]).assert_stderr(10, &["damaged", "`-i INV`"]);
+    fixture.sandbox.runbook(&["resume", "last"]).assert_stderr(0, &["using the hosts' copies"]);
+    assert_eq!(fixture.text_of("h1.second"), "x\n");
+    assert_eq!(fixture.sandbox.runbook(&["show", "last"]).code, 0);
 }
 
 #[test]
@@ -183,7 +207,7 @@ fn asks_for_the_password_again_and_never_stores_it() {
 }
 
 #[test]
-fn last_points_to_an_unfinished_run_behind_one_that_left_nothing() {
+fn last_is_the_unfinished_run_behind_one_that_left_nothing() {
     let fixture = failed_run(&["-i", "web.inv"], HOSTS);
     let first = run_id(&fixture);
 
@@ -195,16 +219,11 @@ fn last_points_to_an_unfinished_run_behind_one_that_left_nothing() {
     fixture.sandbox.write("own.etcdrb", second.as_bytes());
     fixture.own("exec", &["-e", "dir=.", "--yes"]).assert_stderr(5, &[]);
 
-    for command in ["resume", "rollback"] {
-        let advice = format!("isn't finished: runbook {command} {first}");
-        let output = fixture.sandbox.runbook(&[command, "last"]);
-        output.assert_stderr(3, &["has already ended", &advice]);
-    }
+    fixture.sandbox.runbook(&["rollback", "last", "--dry-run"]).assert_stderr(0, &[&first]);
     fixture.sandbox.write("go", b"");
-    let resumed = fixture.sandbox.runbook(&["resume", &first]);
-    resumed.assert_stderr(0, &[]);
-    let output = fixture.sandbox.runbook(&["resume", "last"]);
-    assert!(!output.stderr.contains("isn't finished"), "{}", output.stderr);
+    fixture.sandbox.runbook(&["resume", "last"]).assert_stderr(0, &[&first]);
+    assert!(fixture.has_file("h1.second"));
+    fixture.sandbox.runbook(&["resume", "last"]).assert_stderr(3, &["has already ended"]);
 }
 
 #[test]

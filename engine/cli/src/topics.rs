@@ -463,7 +463,7 @@ const EXIT_CODES: &[Entry] = &[
     ),
     (
         "1",
-        "An error of runbook itself or of the control node, such as a journal that can't be written.",
+        "An error of runbook itself or of the control node, such as a journal that can't be created.",
     ),
     (
         "2",

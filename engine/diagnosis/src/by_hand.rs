@@ -79,7 +79,13 @@ pub(crate) fn start_control_plane(view: &View) -> Option<Remedy> {
     if control_plane == ControlPlane::default() {
         return None;
     }
-    let job = Job::Start { only: owned(&serving), chown: false, patience_s: None, control_plane };
+    let job = Job::Start {
+        only: owned(&serving),
+        chown: false,
+        enable: false,
+        patience_s: None,
+        control_plane,
+    };
     Some(Remedy::new(job, "puts the control plane's manifests back"))
 }
 

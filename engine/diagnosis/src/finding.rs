@@ -105,6 +105,8 @@ pub enum Cause {
     PeerRefused,
     /// Someone has moved the manifest of another pod of the control plane away.
     ManifestMoved,
+    /// A run has disabled the member, and has stopped before it enabled it again.
+    LeftDisabled,
     /// A directory such as `/var/lib/etcd.bak` has writes that the members lack.
     UnusedCopy,
     /// etcd runs, but its unit or static pod didn't start it.
@@ -183,6 +185,7 @@ impl Cause {
             Self::UnfinishedRollout => "unfinished-rollout",
             Self::PeerRefused => "peer-refused",
             Self::ManifestMoved => "manifest-moved",
+            Self::LeftDisabled => "left-disabled",
             Self::UnusedCopy => "unused-copy",
             Self::StartedByHand => "started-by-hand",
             Self::DataNotPersistent => "data-not-persistent",

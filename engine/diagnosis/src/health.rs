@@ -122,6 +122,7 @@ const fn harm(cause: Cause, serves: bool) -> Option<Health> {
         | Cause::UnfinishedRollout
         | Cause::PeerRefused
         | Cause::ManifestMoved
+        | Cause::LeftDisabled
         | Cause::StartedByHand
         | Cause::DataNotPersistent
         | Cause::ClientPortClosed

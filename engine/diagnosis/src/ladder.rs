@@ -167,6 +167,7 @@ impl<'a> Situation<'a> {
         let job = Job::Start {
             only: owned(&hosts),
             chown: needs_owner,
+            enable: false,
             patience_s: self.view.platform().is_orchestrated().then_some(START_TIME_S),
             control_plane: ControlPlane::default(),
         };
@@ -174,9 +175,22 @@ impl<'a> Situation<'a> {
         (!hosts.is_empty()).then_some(remedy)
     }
 
+    fn enable(&self) -> Option<Remedy> {
+        let hosts = self.hosts(|cause| cause == Cause::LeftDisabled);
+        let job = Job::Start {
+            only: owned(&hosts),
+            chown: false,
+            enable: true,
+            patience_s: None,
+            control_plane: ControlPlane::default(),
+        };
+        let remedy = Remedy::new(job, format!("lets etcd start at boot on {}", names(&hosts)));
+        (!hosts.is_empty()).then_some(remedy)
+    }
+
     fn with_quorum(&self) -> Vec<Remedy> {
         let view = self.view;
-        let first = [self.read_pvcs(), self.start()].into_iter().flatten();
+        let first = [self.read_pvcs(), self.start(), self.enable()].into_iter().flatten();
         let mut all: Vec<_> = first.chain(self.certificates()).collect();
         // A new member copies the leader's data, and would decide who is right.
         if view.cluster.agreement(&[]) == Agreement::NoMajority {

@@ -107,6 +107,7 @@ impl Cause {
             | Self::NoVote
             | Self::PeerRefused
             | Self::ManifestMoved
+            | Self::LeftDisabled
             | Self::UnusedCopy
             | Self::DataNotPersistent
             | Self::WrongMemberList

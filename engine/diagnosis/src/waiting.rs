@@ -89,6 +89,7 @@ const fn is_obstacle(cause: Cause) -> bool {
         | Cause::ManyLeases
         | Cause::Restarted
         | Cause::ManifestMoved
+        | Cause::LeftDisabled
         | Cause::UnusedCopy
         | Cause::StartedByHand
         | Cause::DataNotPersistent

@@ -298,6 +298,9 @@ pub struct View {
     /// A run that holds the lock or has stopped halfway, if that was looked into.
     #[serde(skip)]
     pub unfinished: Option<UnfinishedRun>,
+    /// The serving members that a stopped run has left disabled, each with the ID of that run.
+    #[serde(skip)]
+    pub left_disabled: BTreeMap<HostName, String>,
     /// If a saved plan is made again: the member that it takes its snapshot from.
     #[serde(skip)]
     pub earlier_source: Option<HostName>,

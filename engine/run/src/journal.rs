@@ -5,6 +5,9 @@
 //! the previous chain and the record's JSON. A last line without a newline was cut off by a crash.
 //! It is dropped: whatever it announced never started.
 //!
+//! If a journal is damaged or can't be written, the hosts' copies take its place. Its intact part still
+//! says which hosts those are, and which plan they must have.
+//!
 //! The first line also has the field `format`. Checksums are the same in all formats, so that any
 //! release can tell a newer journal from a damaged one.
 
@@ -24,10 +27,12 @@ const SEED: &str = "runbook-journal-1";
 /// Length of `,"chain":"0123456789abcdef"}`.
 const SUFFIX: usize = 28;
 
+/// An empty file next to a journal that lacks its last records. It needs no free block on the disk.
+const INCOMPLETE: &str = "incomplete";
+
 /// Why a journal can't be written or trusted.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    /// It can't be written: nothing more is sent to any host.
     #[error("cannot write the journal `{path}`: {source}")]
     Write { path: PathBuf, source: io::Error },
     /// It can't be read.
@@ -47,6 +52,8 @@ pub enum JournalError {
         /// What is wrong with it.
         what: &'static str,
     },
+    #[error("the journal `{path}` lacks its last records, because they couldn't be written")]
+    Incomplete { path: PathBuf },
     /// A later release wrote it.
     #[error("run `{run}` has a journal {newer}")]
     Newer { run: String, newer: Newer },
@@ -64,6 +71,27 @@ pub enum JournalError {
     },
 }
 
+impl JournalError {
+    /// Why a run has failed whose journal can't be written.
+    pub fn with_cure(&self) -> String {
+        format!("{self}; make room on that disk, or make it writable")
+    }
+
+    /// Whether the journal has lost records, which the hosts' copies may have.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::Corrupt { .. } | Self::Incomplete { .. } => true,
+            Self::Read { source, .. } => source.kind() != io::ErrorKind::NotFound,
+            Self::Write { .. }
+            | Self::Exists { .. }
+            | Self::Newer { .. }
+            | Self::Foreign { .. }
+            | Self::Busy { .. }
+            | Self::RunId { .. } => false,
+        }
+    }
+}
+
 /// Stores a run's records. Nothing is done to a host before the intent is recorded.
 pub trait Ledger: Send {
     /// Appends all events or returns an error; those for which [`needs_sync`] is true are on disk
@@ -76,6 +104,12 @@ pub trait Ledger: Send {
     /// All lines so far, for the hosts' copies. If it is empty, the hosts keep no copy.
     fn text(&self) -> &str {
         ""
+    }
+
+    /// After a failed append: from now on, records only go into [`Self::text`]. Returns false if this
+    /// ledger can't do that.
+    fn continue_in_memory(&mut self) -> bool {
+        false
     }
 }
 
@@ -104,6 +138,9 @@ pub struct Journal {
     text: String,
     chain: String,
     seq: u64,
+    /// Why the file has less than the whole journal. `text` is then its intact part.
+    damage: Option<JournalError>,
+    is_in_memory: bool,
 }
 
 impl Journal {
@@ -135,6 +172,8 @@ impl Journal {
             text: String::new(),
             chain: SEED.to_owned(),
             seq: 0,
+            damage: None,
+            is_in_memory: false,
         })
     }
 
@@ -143,23 +182,42 @@ impl Journal {
     /// # Errors
     /// It can't be read, trusted or written, or another process is working on the run.
     pub fn open(path: &Path) -> Result<(Self, Vec<Record>), JournalError> {
-        let read_error = |source| JournalError::Read { path: path.to_owned(), source };
-        let mut file = OpenOptions::new().read(true).append(true).open(path).map_err(read_error)?;
+        let (mut journal, records) = Self::open_intact_part(path)?;
+        journal.damage.take().map_or(Ok((journal, records)), Err)
+    }
+
+    /// The same, but a journal with [damage](Self::damage) is opened, too. It can only be continued
+    /// after [`Self::adopt`].
+    ///
+    /// # Errors
+    /// Like [`Self::open`].
+    pub fn open_intact_part(path: &Path) -> Result<(Self, Vec<Record>), JournalError> {
+        let write_error = |source: io::Error| match source.kind() {
+            io::ErrorKind::NotFound => JournalError::Read { path: path.to_owned(), source },
+            _ => JournalError::Write { path: path.to_owned(), source },
+        };
+        let mut file =
+            OpenOptions::new().read(true).append(true).open(path).map_err(write_error)?;
         // Before it is read: another process may be in the middle of writing a line.
         lock(&file, path)?;
-        let mut text = Vec::new();
-        file.read_to_end(&mut text).map_err(read_error)?;
-        let valid = decode(path, &text)?;
-        file.set_len(valid.bytes as u64)
-            .map_err(|source| JournalError::Write { path: path.to_owned(), source })?;
+        let (valid, text) = read_file(&mut file, path)?;
+        if valid.damage.is_none() {
+            file.set_len(valid.bytes as u64).map_err(write_error)?;
+        }
         let journal = Self {
             file,
             path: path.to_owned(),
             text: String::from_utf8_lossy(&text[..valid.bytes]).into_owned(),
             chain: valid.chain,
             seq: valid.records.len() as u64,
+            damage: valid.damage,
+            is_in_memory: false,
         };
         Ok((journal, valid.records))
+    }
+
+    pub const fn damage(&self) -> Option<&JournalError> {
+        self.damage.as_ref()
     }
 
     pub fn path(&self) -> &Path {
@@ -172,21 +230,28 @@ impl Journal {
     /// # Errors
     /// The copy isn't valid, or a file can't be written.
     pub fn adopt(&mut self, text: &str) -> Result<(), JournalError> {
-        let valid = decode(&self.path, text.as_bytes())?;
+        let valid = decode(&self.path, text.as_bytes())?.whole()?;
         let mut write = || {
-            let mut common = self.text.len();
+            let former = self.path.with_file_name(format!("superseded-{}.jsonl", self.chain));
             if !text.starts_with(&self.text) {
-                let former = format!("superseded-{}.jsonl", self.chain);
-                fs::copy(&self.path, self.path.with_file_name(former))?;
-                let pairs = self.text.split_inclusive('\n').zip(text.split_inclusive('\n'));
-                common = pairs.take_while(|(a, b)| a == b).map(|(a, _)| a.len()).sum();
-                self.file.set_len(common as u64)?;
+                fs::copy(&self.path, former)?;
+            } else if matches!(self.damage, Some(JournalError::Corrupt { .. })) {
+                // Someone may want to know what has damaged it, but the run comes first.
+                let _ = fs::copy(&self.path, former);
             }
+            let pairs = self.text.split_inclusive('\n').zip(text.split_inclusive('\n'));
+            let common = pairs.take_while(|(a, b)| a == b).map(|(a, _)| a.len()).sum();
+            self.file.set_len(common as u64)?;
             self.file.write_all(&text.as_bytes()[common..valid.bytes])?;
-            self.file.sync_data()
+            self.file.sync_data()?;
+            match fs::remove_file(self.path.with_file_name(INCOMPLETE)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+                Ok(()) | Err(_) => Ok(()),
+            }
         };
         write().map_err(|source| JournalError::Write { path: self.path.clone(), source })?;
         text[..valid.bytes].clone_into(&mut self.text);
+        self.damage = None;
         (self.seq, self.chain) = (valid.records.len() as u64, valid.chain);
         Ok(())
     }
@@ -214,9 +279,11 @@ impl Ledger for Journal {
             text.push_str("\"}\n");
             seq += 1;
         }
-        self.file.write_all(text.as_bytes()).map_err(write_error)?;
-        if events.iter().any(needs_sync) {
-            self.file.sync_data().map_err(write_error)?;
+        if !self.is_in_memory {
+            self.file.write_all(text.as_bytes()).map_err(write_error)?;
+            if events.iter().any(needs_sync) {
+                self.file.sync_data().map_err(write_error)?;
+            }
         }
         (self.seq, self.chain) = (seq, chain);
         self.text.push_str(&text);
@@ -225,6 +292,14 @@ impl Ledger for Journal {
 
     fn text(&self) -> &str {
         &self.text
+    }
+
+    fn continue_in_memory(&mut self) -> bool {
+        // Without the mark, the journal looks like that of a killed process, and the hosts' longer
+        // copies still win.
+        let _ = File::create(self.path.with_file_name(INCOMPLETE));
+        self.is_in_memory = true;
+        true
     }
 }
 
@@ -247,26 +322,69 @@ fn lock(file: &File, path: &Path) -> Result<(), JournalError> {
 /// # Errors
 /// It can't be read, or a record doesn't match its checksum.
 pub fn read_journal(path: &Path) -> Result<Vec<Record>, JournalError> {
-    let text =
-        fs::read(path).map_err(|source| JournalError::Read { path: path.to_owned(), source })?;
-    decode(path, &text).map(|valid| valid.records)
+    read_intact_part(path)?.whole().map(|valid| valid.records)
+}
+
+pub(crate) fn read_intact_part(path: &Path) -> Result<ValidPrefix, JournalError> {
+    let read_error = |source| JournalError::Read { path: path.to_owned(), source };
+    Ok(read_file(&mut File::open(path).map_err(read_error)?, path)?.0)
+}
+
+/// Whether a process has the journal open to write it. None if that can't be told.
+pub(crate) fn is_in_use(path: &Path) -> Option<bool> {
+    match File::open(path).ok()?.try_lock_shared() {
+        Ok(()) => Some(false),
+        Err(TryLockError::WouldBlock) => Some(true),
+        Err(TryLockError::Error(_)) => None,
+    }
+}
+
+/// Also returns the bytes that could be read.
+fn read_file(file: &mut File, path: &Path) -> Result<(ValidPrefix, Vec<u8>), JournalError> {
+    let mut text = Vec::new();
+    let read = file.read_to_end(&mut text);
+    let mut valid = decode(path, &text)?;
+    let path = path.to_owned();
+    if let Err(source) = read {
+        valid.damage = Some(JournalError::Read { path, source });
+    } else if path.with_file_name(INCOMPLETE).exists() {
+        valid.damage.get_or_insert(JournalError::Incomplete { path });
+    }
+    Ok((valid, text))
 }
 
 /// The records in a copy of a run's journal; an incomplete last line is ignored.
 pub(crate) fn parse_copy(run: &str, text: &[u8]) -> Result<Vec<Record>, JournalError> {
-    decode(&Path::new(run).join("copy"), text).map(|valid| valid.records)
+    decode(&Path::new(run).join("copy"), text)?.whole().map(|valid| valid.records)
 }
 
 /// The valid part of a journal's text.
-struct ValidPrefix {
-    records: Vec<Record>,
+pub(crate) struct ValidPrefix {
+    pub records: Vec<Record>,
     /// Length of the complete lines in bytes.
     bytes: usize,
     chain: String,
+    /// Why the rest is lost.
+    damage: Option<JournalError>,
+}
+
+impl ValidPrefix {
+    fn whole(mut self) -> Result<Self, JournalError> {
+        self.damage.take().map_or(Ok(self), Err)
+    }
 }
 
 fn decode(path: &Path, text: &[u8]) -> Result<ValidPrefix, JournalError> {
-    let mut valid = ValidPrefix { records: Vec::new(), bytes: 0, chain: SEED.to_owned() };
+    let mut valid =
+        ValidPrefix { records: Vec::new(), bytes: 0, chain: SEED.to_owned(), damage: None };
+    match decode_into(&mut valid, path, text) {
+        Err(error) if error.is_damage() => valid.damage = Some(error),
+        decoded => decoded?,
+    }
+    Ok(valid)
+}
+
+fn decode_into(valid: &mut ValidPrefix, path: &Path, text: &[u8]) -> Result<(), JournalError> {
     let complete = text.iter().rposition(|b| *b == b'\n').map_or(0, |n| n + 1);
     for (index, line) in text[..complete].split_inclusive(|b| *b == b'\n').enumerate() {
         let corrupt = |what| JournalError::Corrupt {
@@ -298,7 +416,7 @@ fn decode(path: &Path, text: &[u8]) -> Result<ValidPrefix, JournalError> {
         valid.bytes += line.len() + 1;
         valid.records.push(record);
     }
-    Ok(valid)
+    Ok(())
 }
 
 fn parse_record(json: &str, is_first: bool) -> Result<Record, Unreadable> {

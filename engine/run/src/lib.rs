@@ -28,6 +28,7 @@ mod history;
 mod inspect;
 mod journal;
 mod key_restore;
+mod left_disabled;
 mod local_lock;
 mod next;
 mod observation;
@@ -69,6 +70,7 @@ pub use journal::{Journal, JournalError, Ledger};
 pub use key_restore::{
     GuardedWrite, KeyApi, KeyJob, KeyReport, SavedKeys, check_room_for_keys, restore_keys,
 };
+pub use left_disabled::left_disabled;
 pub use local_lock::{LocalLock, LocalLockError, describe_holder};
 pub use next::{Next, next};
 pub use observation::Observation;

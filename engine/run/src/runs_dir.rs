@@ -1,6 +1,7 @@
 //! The directory of runs:
 //! - `<dir>/<run id>/journal.jsonl`
 //! - `<dir>/<run id>/adopted`, if the journal came from the hosts
+//! - `<dir>/<run id>/incomplete`, if the journal's last records are only on the hosts
 //! - `<dir>/.locks/<cluster>.lock`
 //! - `<dir>/.plans/<digest>`
 
@@ -12,7 +13,7 @@ use std::path::{Path, PathBuf};
 use runbook_model::event::Record;
 use runbook_model::facts::LockFacts;
 
-use crate::journal::{Journal, JournalError, read_journal};
+use crate::journal::{Journal, JournalError, is_in_use, read_intact_part, read_journal};
 use crate::local_lock::{LocalLock, LocalLockError};
 
 const JOURNAL: &str = "journal.jsonl";
@@ -71,7 +72,7 @@ impl RunsDir {
             File::open(&marker)?.sync_all()
         });
         written.map_err(|source| JournalError::Write { path: marker, source })?;
-        let mut journal = match self.open(run) {
+        let mut journal = match self.open_intact_part(run) {
             Err(JournalError::Read { .. }) => self.create(run)?,
             opened => opened?.0,
         };
@@ -91,6 +92,27 @@ impl RunsDir {
     /// It can't be read, trusted or written.
     pub fn open(&self, run: &str) -> Result<(Journal, Vec<Record>), JournalError> {
         Journal::open(&self.path(run)?)
+    }
+
+    /// See [`Journal::open_intact_part`].
+    ///
+    /// # Errors
+    /// Like [`Self::open`].
+    pub fn open_intact_part(&self, run: &str) -> Result<(Journal, Vec<Record>), JournalError> {
+        Journal::open_intact_part(&self.path(run)?)
+    }
+
+    /// A run's records, up to the first one that is damaged.
+    ///
+    /// # Errors
+    /// The journal can't be opened, or belongs to a later release or another run.
+    pub fn read_intact_part(&self, run: &str) -> Result<Vec<Record>, JournalError> {
+        Ok(read_intact_part(&self.path(run)?)?.records)
+    }
+
+    /// Whether the run's journal is here, and no process on this machine has it open.
+    pub fn is_idle(&self, run: &str) -> bool {
+        self.path(run).is_ok_and(|path| is_in_use(&path) == Some(false))
     }
 
     /// A run's records.

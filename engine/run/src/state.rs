@@ -385,6 +385,21 @@ impl RunState {
         self.plan.as_ref()?.items.get(self.cursor)
     }
 
+    /// Whether a step of an outage has begun, and that outage hasn't ended.
+    pub(crate) fn is_in_outage(&self) -> bool {
+        let items = self.plan.as_ref().map_or(&[][..], |plan| &plan.items).iter();
+        let mut has_begun = false;
+        for item in items.take(self.cursor + 1).rev() {
+            match item {
+                PlanItem::OutageBegins { .. } => return has_begun,
+                PlanItem::OutageEnds => return false,
+                PlanItem::Step(step) => has_begun |= self.steps.contains_key(&step.number),
+                PlanItem::Confirm { .. } | PlanItem::Irreversible { .. } | PlanItem::Ensure(_) => {}
+            }
+        }
+        false
+    }
+
     /// Whether it is done or undone, so that nothing is left to continue.
     pub const fn is_over(&self) -> bool {
         matches!(self.ended, Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. }))

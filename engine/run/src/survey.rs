@@ -299,22 +299,37 @@ async fn stopped_run<W: Observe + ?Sized>(
     view: &View,
 ) -> Option<UnfinishedRun> {
     let history = History::of_cluster(world, hosts, cluster).await;
-    let mut runs = history.runs();
-    runs.retain(has_stopped_halfway);
-    while let Some(last) = runs.pop() {
-        if history.overtaken(world, &last.run).await.is_none() {
-            let survey = Survey::take(world, hosts.to_vec(), cluster, &last.run).await;
-            let journal = survey.newest_sound(None);
-            return Some(UnfinishedRun {
-                is_needless: is_needless(journal.as_ref(), view),
-                awaited: awaited_members(journal.as_ref()),
-                impasse: impasse(journal.as_ref(), view),
-                is_elsewhere: journal.is_none() && view.platform().uses_kubernetes_api(),
-                run: last.run.clone(),
-                summary: Some(last),
-                ..UnfinishedRun::default()
-            });
-        }
+    let last = history.last_open(world, has_stopped_halfway).await?;
+    let survey = Survey::take(world, hosts.to_vec(), cluster, &last.run).await;
+    let journal = survey.newest_sound(None);
+    Some(UnfinishedRun {
+        is_needless: is_needless(journal.as_ref(), view),
+        awaited: awaited_members(journal.as_ref()),
+        impasse: impasse(journal.as_ref(), view),
+        is_elsewhere: journal.is_none() && view.platform().uses_kubernetes_api(),
+        run: last.run.clone(),
+        summary: Some(last),
+        ..UnfinishedRun::default()
+    })
+}
+
+impl History {
+    /// The last run that has stopped halfway, or whose process has died, unless it is overtaken.
+    pub async fn last_unfinished<W: Observe + ?Sized>(&self, world: &Arc<W>) -> Option<RunSummary> {
+        let is_open = |line: &RunSummary| line.is_half_done || line.end.is_none();
+        self.last_open(world, is_open).await
     }
-    None
+
+    async fn last_open<W: Observe + ?Sized>(
+        &self,
+        world: &Arc<W>,
+        is_open: fn(&RunSummary) -> bool,
+    ) -> Option<RunSummary> {
+        for run in self.runs().into_iter().filter(is_open).rev() {
+            if self.overtaken(world, &run.run).await.is_none() {
+                return Some(run);
+            }
+        }
+        None
+    }
 }

@@ -34,6 +34,8 @@ pub enum TakeoverError {
     /// A single host must not be able to make up a plan for the others.
     #[error("too few hosts have the run's journal to trust its plan: it is missing on {}", names(.0))]
     Unconfirmed(Vec<HostName>),
+    #[error("the run's journal on this control node has lost records, and no host has a copy")]
+    NoCopy,
     #[error("run `{}` of {} is still at work: it has just touched its lock", .0.run, .0.holder)]
     AtWork(LockFacts),
 }
@@ -50,6 +52,9 @@ pub struct Takeover<'a> {
     /// Whether the last process in `local` ran on this machine. Then it has ended: otherwise it
     /// would hold the journal's file.
     pub is_own: bool,
+    /// Whether `local` is only the intact part of a journal. Then the hosts' copies count, as they do
+    /// for the run of another machine.
+    pub is_partial: bool,
     /// The operator attests that hosts which don't answer are dead.
     pub skips_dead_hosts: bool,
     /// The operator doesn't wait for the other process to fall silent.
@@ -79,10 +84,9 @@ impl Takeover<'_> {
     ) -> Result<JournalCopy, TakeoverError> {
         let survey = Survey::take(world, keepers(plan), &plan.cluster, &plan.run).await;
         let is_foreign = self.is_foreign(&survey);
-        let newest = match is_foreign {
-            true => survey.newest(self.local)?,
-            false => survey.newest_sound(self.local),
-        };
+        let needs_hosts = is_foreign || self.is_partial;
+        let newest =
+            if needs_hosts { survey.newest(self.local)? } else { survey.newest_sound(self.local) };
         let id = newest.as_ref().and_then(|newest| journal_id(&newest.text));
         let (with, without): (Vec<_>, Vec<_>) = survey.answers().partition(|(_, kept)| {
             !kept.journals.is_empty() || id.is_some() && kept.journal_id == id
@@ -92,16 +96,19 @@ impl Takeover<'_> {
             TakeoverError::Unconfirmed(hosts.collect())
         };
         let newest = match newest {
-            Some(newest) if !is_foreign || newest.state.is_over() => return Ok(newest),
+            Some(newest) if !needs_hosts || newest.state.is_over() => return Ok(newest),
             newest => newest,
         };
         let is_attested = |error: &&HostError| self.skips_dead_hosts && error.is_unreachable();
         if let Some(error) = survey.errors().find(|error| !is_attested(error)) {
             return Err(TakeoverError::Unanswered(error.clone()));
         }
+        if self.is_partial && with.is_empty() {
+            return Err(TakeoverError::NoCopy);
+        }
         let is_trusted = self.local.is_some() || with.len() > without.len();
         let newest = newest.filter(|_| is_trusted).ok_or_else(unconfirmed)?;
-        if !self.skips_waiting {
+        if is_foreign && !self.skips_waiting {
             await_silence(world, &survey, Some(&newest), on_wait).await?;
         }
         Ok(newest)

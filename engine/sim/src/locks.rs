@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::facts::LockFacts;
+use runbook_model::history::RunSummary;
 use runbook_run::world::{JournalUpdate, KeptJournal, KeptRun};
 
 use crate::model::SimHost;
@@ -30,9 +31,13 @@ impl SimHost {
     }
 
     fn keep_records(&mut self, run: &str, update: &JournalUpdate) {
-        let Some(stored) = self.runs.get_mut(run).filter(|_| !update.text.is_empty()) else {
+        let Some(stored) = self.runs.get_mut(run) else {
             return;
         };
+        self.history.extend(serde_json::from_str::<RunSummary>(&update.summary));
+        if update.text.is_empty() {
+            return;
+        }
         let journal = stored.journals.entry(update.turn).or_default();
         let end = update.offset + update.text.len();
         journal.resize(journal.len().max(end), 0);
@@ -90,6 +95,17 @@ impl SimHost {
         self.check_turn(run, turn)?;
         self.locks.retain(|c, lock| c != cluster || lock.run != run);
         Ok(())
+    }
+
+    /// Returns whether the run held a lock, and the lock of another run.
+    pub(crate) fn break_lock(&mut self, summary: &RunSummary) -> (bool, Option<LockFacts>) {
+        let count = self.locks.len();
+        self.locks.retain(|_, lock| lock.run != summary.run);
+        let was_held = self.locks.len() < count;
+        if was_held || self.history.iter().any(|line| line.run == summary.run) {
+            self.history.push(summary.clone());
+        }
+        (was_held, self.locks.values().next().cloned())
     }
 
     pub(crate) fn kept_run(&self, run: &str, now_ms: i64) -> KeptRun {

@@ -7,6 +7,7 @@ use runbook_etcd::Settings;
 use runbook_model::action::ProcessSpec;
 use runbook_model::auth::AuthState;
 use runbook_model::facts::{DataDirOrigin, LockFacts, Tool};
+use runbook_model::history::RunSummary;
 use runbook_model::host::HostName;
 use runbook_model::view::SnapshotFacts;
 
@@ -174,6 +175,8 @@ pub struct SimHost {
     pub locks: BTreeMap<String, LockFacts>,
     /// By run.
     pub runs: BTreeMap<String, StoredRun>,
+    /// The lines about runs, in the order of writing.
+    pub history: Vec<RunSummary>,
     /// Microseconds that a small write and fsync take.
     pub fsync_us: u64,
     pub programs: Programs,
@@ -209,6 +212,7 @@ impl Default for SimHost {
             data: BTreeMap::new(),
             locks: BTreeMap::new(),
             runs: BTreeMap::new(),
+            history: Vec::new(),
             fsync_us: 900,
             programs: Programs::default(),
             measured_by: BTreeSet::new(),

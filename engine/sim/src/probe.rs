@@ -116,6 +116,7 @@ impl Model {
             self.add_evidence(name, query, &mut facts.log);
         }
         facts.lock = request.cluster.as_ref().and_then(|cluster| host.locks.get(cluster).cloned());
+        facts.last_run = request.cluster.as_ref().and(host.history.last().cloned().map(Box::new));
         Some(facts)
     }
 

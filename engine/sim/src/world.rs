@@ -10,6 +10,7 @@ use runbook_model::auth::{AuthFacts, Logins, ROOT};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::data::KeyEvidence;
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
+use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::hostless::PeerReport;
 use runbook_model::inspection::Answer;
@@ -20,8 +21,8 @@ use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{
-    DatabasePair, JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, SearchPlace, World,
-    WriteError, async_trait,
+    DatabasePair, JournalUpdate, KeptHistory, KeptRun, Observe, Order, Progress, Receipt,
+    SearchPlace, World, WriteError, async_trait,
 };
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{Instant, sleep};
@@ -189,6 +190,19 @@ impl SimWorld {
     /// Number of queries that members have answered so far.
     pub fn member_queries(&self) -> u64 {
         self.lock().member_queries
+    }
+
+    /// What `runbook unlock` does on a host. Returns whether the run held a lock there, and the lock of
+    /// another run.
+    ///
+    /// # Errors
+    /// The host is unreachable.
+    pub async fn break_lock(
+        &self,
+        host: &HostName,
+        summary: &RunSummary,
+    ) -> Result<(bool, Option<LockFacts>), HostError> {
+        self.on_host(host, |found, _| found.break_lock(summary)).await
     }
 
     fn elapsed_ms(&self) -> i64 {
@@ -543,6 +557,11 @@ impl Observe for SimWorld {
 
     async fn kept_run(&self, host: &HostName, _: &str, run: &str) -> Result<KeptRun, HostError> {
         self.on_host(host, |found, now_ms| found.kept_run(run, now_ms)).await
+    }
+
+    async fn kept_history(&self, host: &HostName, _: &str) -> Result<KeptHistory, HostError> {
+        let files = self.on_host(host, |found, _| vec![found.history.clone()]).await?;
+        Ok(KeptHistory { files, unreadable: 0 })
     }
 
     fn now_ms(&self) -> i64 {

@@ -293,7 +293,7 @@ pub enum RunOverride {
 /// Arguments of `resume`, `rollback` and `unlock`.
 #[derive(Args, Clone, Debug)]
 pub struct RunArgs {
-    /// Run ID from `runbook runs`, or `last`: this control node's last run, and with -i the cluster's
+    /// Run ID from `runbook runs`, or `last`: the cluster's last unfinished run, or else its last run
     #[arg(value_name = "RUN")]
     pub run: String,
     #[command(flatten)]

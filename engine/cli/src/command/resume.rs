@@ -3,7 +3,6 @@
 use clap::Args;
 use runbook_model::advice::command::EXEC;
 use runbook_operations::context::{Context, Failure, exit};
-use runbook_operations::run::history::with_earlier_run;
 use runbook_operations::run::resume::{ResumeOptions, preview, resume_run};
 use runbook_report::rehearsal::table;
 
@@ -38,8 +37,7 @@ pub fn run(args: &ResumeArgs, context: &Context) -> CommandResult {
     let options =
         ResumeOptions { repeat_unknown: args.repeat_unknown, asks_before_each_step: args.step };
     let request = args.run.request(context)?;
-    let resumed = resume_run(&request, options, context)
-        .map_err(|failure| with_earlier_run(failure, &request, false, context))?;
+    let resumed = resume_run(&request, options, context)?;
     if let Some(times) = &resumed.times {
         print(&table(times, stdout_style()))?;
     }
@@ -63,8 +61,7 @@ pub(super) fn dry_run(args: &RunArgs, is_rollback: bool, context: &Context) -> C
         return Err(Failure::with_message(exit::USAGE, "a dry run has no events to print", help));
     }
     let request = args.request(context)?;
-    let (plan, state, consent) = preview(&request, is_rollback, context)
-        .map_err(|failure| with_earlier_run(failure, &request, is_rollback, context))?;
+    let (plan, state, consent) = preview(&request, is_rollback, context)?;
     print(&describe_dry_run(&plan, &state, is_rollback, stdout_style()))?;
     print(&format!("{}\n", consent.describe()))?;
     Ok(exit::OK)

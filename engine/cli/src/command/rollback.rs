@@ -2,7 +2,6 @@
 
 use clap::Args;
 use runbook_operations::context::{Context, exit};
-use runbook_operations::run::history::with_earlier_run;
 use runbook_operations::run::resume::roll_back;
 use runbook_operations::run::way_back::instead_of_rollback;
 use runbook_report::screen::Screen;
@@ -41,7 +40,6 @@ fn roll_back_or_preview(args: &RollbackArgs, context: &Context) -> CommandResult
         return super::resume::dry_run(&args.run, true, context);
     }
     let request = args.run.request(context)?;
-    let end = roll_back(&request, context)
-        .map_err(|failure| with_earlier_run(failure, &request, true, context))?;
+    let end = roll_back(&request, context)?;
     Ok(end.exit_code())
 }

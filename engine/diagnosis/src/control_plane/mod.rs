@@ -59,7 +59,13 @@ impl Nodes<'_> {
 
         let [api_servers, controller_managers, schedulers] = all.map(|hosts| owned(&hosts));
         let control_plane = ControlPlane { api_servers, controller_managers, schedulers };
-        let job = Job::Start { only: owned(&only), chown: false, patience_s: None, control_plane };
+        let job = Job::Start {
+            only: owned(&only),
+            chown: false,
+            enable: false,
+            patience_s: None,
+            control_plane,
+        };
         Some(Remedy::new(job, format!("starts the control plane on {}", names(&only))))
     }
 

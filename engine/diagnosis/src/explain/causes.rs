@@ -51,6 +51,11 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
         "`start`",
     ),
     (
+        Cause::LeftDisabled,
+        "The member is serving, but won't start at boot: a run has disabled it, and stopped halfway.",
+        "`start`",
+    ),
+    (
         Cause::UnusedCopy,
         "Data found on a host, such as `/var/lib/etcd.bak`, has writes that the members lack. This is only a warning if the members have data of their own.",
         "`recover-majority`",

@@ -70,6 +70,10 @@ pub(crate) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
         );
     }
     all.extend(by_hand::stopped_pods(&spec.host, view));
+    if let Some(run) = view.left_disabled.get(&spec.host) {
+        let evidence = format!("the run {run} has disabled it, and has stopped halfway");
+        all.push(Finding::new(Cause::LeftDisabled, "won't start at boot").shown_by([evidence]));
+    }
     all.into_iter().map(|found| found.on(&spec.host)).collect()
 }
 

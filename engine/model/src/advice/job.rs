@@ -12,6 +12,8 @@ pub enum Job {
     Start {
         only: Vec<HostName>,
         chown: bool,
+        /// Whether the members are also to start at boot.
+        enable: bool,
         patience_s: Option<i64>,
         control_plane: ControlPlane,
     },
@@ -115,12 +117,13 @@ impl Job {
             (!names.is_empty()).then(|| names.join(","))
         };
         let pairs = match self {
-            Self::Start { only, chown, patience_s, control_plane } => vec![
+            Self::Start { only, chown, enable, patience_s, control_plane } => vec![
                 ("start_api_servers", list(&control_plane.api_servers)),
                 ("start_controller_managers", list(&control_plane.controller_managers)),
                 ("start_schedulers", list(&control_plane.schedulers)),
                 ("only", list(only)),
                 ("chown", chown.then(|| "true".to_owned())),
+                ("enable", enable.then(|| "true".to_owned())),
                 ("patience", patience_s.map(|seconds| format!("{seconds}s"))),
             ],
             Self::Replace { member, also } => {

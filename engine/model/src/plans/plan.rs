@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::action::Action;
+use crate::change::ClusterChange;
 use crate::condition::Term;
 use crate::data::{Loss, ReplayBase};
+use crate::final_changes::removals_in;
 use crate::forecast::Forecast;
-use crate::guard::{Guard, PlannedVerdict, ShowsFailure, Verdict, evaluate};
+use crate::guard::{Guard, PlannedVerdict, ShowsFailure, Verdict, evaluate, needs};
 use crate::host::{HostName, MemberSpec};
 use crate::later_run::LaterRun;
 use crate::program::{LIKELY_STOP_VARIABLE, NOTHING_PENDING, Program};
@@ -130,6 +132,33 @@ impl Plan {
             all.entry(host).or_default().extend(names);
         }
         all
+    }
+
+    /// All hosts that the run may contact: those that it locks, works on, or asks for a guard.
+    pub fn hosts(&self) -> BTreeSet<HostName> {
+        let locked = self.locks_by_host().into_keys();
+        let named = locked.chain(self.members.keys()).chain(self.targets.values().flatten());
+        let asked = self
+            .guards()
+            .flat_map(|planned| needs(&planned.guard, &self.members).hosts.into_keys());
+        named.cloned().chain(asked).filter(|host| !host.is_hostless() && !host.is_here()).collect()
+    }
+
+    /// Whether the steps and guards after the first `passed` steps count on a member on this host.
+    pub fn counts_on_member(&self, host: &HostName, passed: usize) -> bool {
+        let Some(spec) = self.members.get(host) else {
+            return false;
+        };
+        let mut removals =
+            self.steps().take_while(|step| step.number <= passed).flat_map(removals_in);
+        let work = self.steps().flat_map(|step| &step.work).filter(|work| work.host == *host);
+        let joins = work.flat_map(|work| &work.actions).any(|planned| {
+            matches!(
+                planned.action,
+                Action::ChangeCluster { change: ClusterChange::AddMember { .. }, .. }
+            )
+        });
+        joins || !removals.any(|removal| removal.name == spec.name)
     }
 
     /// Steps in order, including those in outages.

@@ -97,6 +97,9 @@ pub struct UnfinishedRun {
     /// An overtaken run can still hold the lock of a host that was down in the meantime.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overtaken: Option<Overtaken>,
+    /// Its last process ran on this control node, and has ended.
+    #[serde(skip)]
+    pub has_exited: bool,
     /// It was to rebuild a broken cluster, and the cluster has recovered without it.
     #[serde(skip)]
     pub is_needless: bool,
@@ -119,6 +122,12 @@ impl UnfinishedRun {
         self.summary.as_ref().is_some_and(|s| s.end.is_some())
     }
 
+    /// It is done or undone, but a host was unreachable when it released its locks.
+    fn is_over(&self) -> bool {
+        let end = self.summary.as_ref().and_then(|summary| summary.end.as_ref());
+        matches!(end, Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. }))
+    }
+
     /// Who, what, where and how long ago.
     pub fn describe(&self) -> String {
         let run = &self.run;
@@ -132,7 +141,8 @@ impl UnfinishedRun {
         let position = &summary.position;
         match (&self.lock, self.silent_s) {
             (None, _) => format!("{what} has stopped {position}"),
-            (Some(_), _) if self.has_stopped() => {
+            (Some(_), _) if self.is_over() => format!("still locked by {what}, which has ended"),
+            (Some(_), _) if self.has_stopped() || self.has_exited => {
                 format!("locked by {what}, which has stopped {position}")
             }
             (Some(_), None) => format!("locked by {what}: {position}"),
@@ -156,7 +166,7 @@ impl UnfinishedRun {
 
     fn is_running(&self) -> bool {
         let is_silent = self.silent_s.is_some_and(|s| s >= SILENCE_LIMIT_S);
-        !self.has_stopped() && !is_silent
+        !self.has_stopped() && !self.has_exited && !is_silent
     }
 
     /// What to do instead of resuming it. A rollback would wait for the same members.
@@ -176,6 +186,9 @@ impl UnfinishedRun {
                 UNLOCK,
                 &format!("releases the lock of that run, which is overtaken: {why}"),
             ));
+        }
+        if self.is_over() {
+            return NextSteps::run(self.suggest(UNLOCK, "releases the lock that the run has left"));
         }
         let Some(summary) = &self.summary else {
             return NextSteps::task("wait for that run. If it has died, resume it or roll it back on the machine that started it, since the hosts have no journal of it").or(unlock);

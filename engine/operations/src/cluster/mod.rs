@@ -21,9 +21,11 @@ pub(crate) mod recorded;
 pub mod salvage;
 pub mod snapshots;
 pub mod stateful_set;
-
-// This crate's tests run the same operations on recorded answers.
 #[cfg(test)]
-pub(crate) use recorded::RecordedWorld as RealWorld;
+pub(crate) mod tests;
+
+// This crate's tests run the same operations on recorded or simulated hosts.
 #[cfg(not(test))]
 pub(crate) use runbook_world::RealWorld;
+#[cfg(test)]
+pub(crate) use tests::TestWorld as RealWorld;

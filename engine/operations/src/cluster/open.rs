@@ -102,9 +102,10 @@ impl Cluster {
         settings.search_path.clone_from(&context.environment.search_path);
         settings.kubectl_sessions = context.cluster.kubectl_sessions.clone();
         log_in_to_kubernetes(&settings, context);
-        let world = runbook_world::RealWorld::new(settings);
+        #[cfg(not(test))]
+        let world = RealWorld::new(settings);
         #[cfg(test)]
-        let world = RealWorld::new(world, context);
+        let world = RealWorld::new(settings, context);
         Ok(Self { connections, members, world: Arc::new(world) })
     }
 }

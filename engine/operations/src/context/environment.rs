@@ -78,6 +78,27 @@ impl Environment {
         environment
     }
 
+    /// An operator whose files are all below `dir`.
+    #[cfg(test)]
+    pub(crate) fn in_directory(dir: &std::path::Path) -> Self {
+        Self {
+            search_path: None,
+            runbook_path: Vec::new(),
+            state_dir: dir.join("state"),
+            home: dir.to_owned(),
+            config_dir: dir.join("config"),
+            runtime_dir: dir.join("run"),
+            operator: "operator@controller".to_owned(),
+            tool: "runbook",
+            access: CredentialFiles::default(),
+            etcd_user: None,
+            etcd_password: None,
+            job_file: None,
+            job: None,
+            dry_run_time_s: None,
+        }
+    }
+
     pub(crate) fn read_etcd_login(&mut self, var: impl Fn(&str) -> Option<String>) {
         let user = var("ETCDCTL_USER");
         if let Some((name, password)) = user.as_deref().and_then(|user| user.split_once(':')) {

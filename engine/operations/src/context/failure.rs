@@ -3,7 +3,7 @@
 use miette::{Diagnostic, MietteDiagnostic, Report};
 use runbook_backups::BackupError;
 use runbook_diagnosis::advice::Obstacle;
-use runbook_model::advice::command::{RUNS, SHOW, STATUS};
+use runbook_model::advice::command::{RUNS, SHOW};
 use runbook_model::format::Newer;
 use runbook_monitor::MonitorError;
 use runbook_report::text::{escape, escape_lines};
@@ -24,6 +24,10 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// The help for a journal that has lost records.
+    pub(crate) const ASK_HOSTS: &str =
+        "nothing was changed. The hosts keep copies of it: run the same command with `-i INV`";
+
     pub fn new(code: u8, diagnostic: impl Diagnostic + Send + Sync + 'static) -> Self {
         Self { code, reports: vec![Report::new(diagnostic)], obstacles: Vec::new() }
     }
@@ -54,7 +58,7 @@ impl Failure {
 
     /// The directory of runs is read-only or full.
     pub fn unwritable_state(error: impl std::fmt::Display) -> Self {
-        let help = "changes must be recorded first: make room, or set RUNBOOK_STATE_DIR to a writable directory";
+        let help = "changes must be recorded first: make room, or set RUNBOOK_STATE_DIR to a writable directory. To continue a run from there, add `-i INV`";
         Self::with_message(exit::INTERNAL, error, help.to_owned())
     }
 
@@ -73,9 +77,12 @@ impl Failure {
                 exit::BAD_INPUT,
                 format!("{RUNS} lists the runs stored here"),
             ),
-            JournalError::Corrupt { .. } | JournalError::Foreign { .. } => (
+            JournalError::Corrupt { .. } | JournalError::Incomplete { .. } => {
+                (exit::BAD_INPUT, Self::ASK_HOSTS.to_owned())
+            }
+            JournalError::Foreign { .. } => (
                 exit::BAD_INPUT,
-                format!("nothing was changed; check the hosts with {STATUS}"),
+                "nothing was changed. Move that file away, and run the same command with `-i INV`".to_owned(),
             ),
             JournalError::Newer { .. } => (exit::BAD_INPUT, Newer::HELP.to_owned()),
             JournalError::Write { .. } => return Self::unwritable_state(error),

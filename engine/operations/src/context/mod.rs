@@ -25,7 +25,7 @@ use runbook_world::{
     SilentHosts,
 };
 
-use self::threads::{LazyRuntime, lock};
+use self::threads::{LazyRuntime, Work, lock};
 
 pub use environment::Environment;
 pub use failure::{Failure, summary_of};
@@ -83,6 +83,10 @@ impl ClusterState {
         })
     }
 }
+
+/// Simulated hosts outlive a command, so a test brings the runtime that they work on.
+#[cfg(test)]
+pub(crate) type SharedRuntime = OnceLock<Box<dyn Fn(Work<'_>) + Send + Sync>>;
 
 #[derive(Default)]
 struct GivenWarnings(Mutex<BTreeSet<String>>);
@@ -143,10 +147,19 @@ impl Context {
     ) -> Result<T, Failure> {
         let work = Box::pin(work);
         let mut result = None;
-        self.cluster.runtime.block_on(Box::pin(async { result = Some(work.await) }))?;
+        self.drive(Box::pin(async { result = Some(work.await) }))?;
         result.unwrap_or_else(|| {
             Err(Failure::with_message(exit::INTERNAL, "the work didn't finish", None))
         })
+    }
+
+    fn drive(&self, work: Work<'_>) -> std::io::Result<()> {
+        #[cfg(test)]
+        if let Some(block_on) = self.shared::<SharedRuntime>().get() {
+            block_on(work);
+            return Ok(());
+        }
+        self.cluster.runtime.block_on(work)
     }
 
     pub fn is_verbose(&self) -> bool {

@@ -17,6 +17,9 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 /// Without optimization, changing a member through an SSH tunnel needs more than the usual 2 MiB.
 const STACK_BYTES: usize = 8 << 20;
 
+/// Boxed, so that tokio's code is compiled only once.
+pub(crate) type Work<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
+
 /// Starts with its first work, so that commands without hosts don't pay for it.
 ///
 /// Each cluster of a fleet has its own: dropping it closes all of that cluster's connections, and a
@@ -31,8 +34,7 @@ impl LazyRuntime {
         Self { runtime: OnceLock::new(), is_one_of_many }
     }
 
-    /// The work is boxed, so that tokio's code is compiled only once.
-    pub fn block_on(&self, work: Pin<Box<dyn Future<Output = ()> + '_>>) -> io::Result<()> {
+    pub fn block_on(&self, work: Work<'_>) -> io::Result<()> {
         let started = self.runtime.get_or_init(|| {
             let mut builder = tokio::runtime::Builder::new_multi_thread();
             if self.is_one_of_many {

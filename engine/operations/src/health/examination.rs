@@ -12,14 +12,13 @@ use runbook_model::advice::command::{Command, REPAIR, STATUS};
 use runbook_model::cluster::MemberQuery;
 use runbook_model::data::found;
 use runbook_model::data::search::search_stops;
-use runbook_model::history::UnfinishedRun;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::History;
 use runbook_model::view::View;
 use runbook_model::vitals::ClientTrial;
 use runbook_monitor::BackupStatus;
 use runbook_report::text::escape;
-use runbook_run::{gather_evidence, gather_headers, unfinished_run};
+use runbook_run::{gather_evidence, gather_headers, left_disabled, unfinished_run};
 use runbook_snapshot::{Census, census};
 use runbook_text::activity::Activity;
 use tokio::task::JoinSet;
@@ -33,6 +32,7 @@ use crate::inputs::backups;
 
 use crate::inputs::inventories::read;
 use crate::inputs::request::ClusterRequest;
+use crate::inputs::stored_runs::as_seen_here;
 
 /// A member hashes a database of this many bytes in a few milliseconds.
 const QUICK_HASH_BYTES: u64 = 16 << 20;
@@ -228,7 +228,8 @@ async fn observe_and_diagnose(
     let request = &cluster;
     view.unfinished = unfinished_run(&world, &view)
         .await
-        .map(|run| UnfinishedRun { flags: request.flags(context), ..run });
+        .map(|run| as_seen_here(run, request.flags(context), context));
+    view.left_disabled = left_disabled(&world, &view).await;
     let seen = seen_since(started, &view);
     let mut waits = depth == Depth::Deep;
     let backups = loop {

@@ -164,20 +164,8 @@ impl Operator {
     /// Each command has its own, as in the product.
     fn context(&self) -> Context {
         let environment = Environment {
-            search_path: None,
-            runbook_path: Vec::new(),
-            state_dir: self.dir.join("state"),
-            home: self.dir.clone(),
-            config_dir: self.dir.join("config"),
-            runtime_dir: self.dir.join("run"),
-            operator: "operator@controller".to_owned(),
-            tool: "runbook",
-            access: Default::default(),
-            etcd_user: None,
-            etcd_password: None,
-            job_file: None,
-            job: None,
             dry_run_time_s: Some(self.recording.answers.lock().unwrap().time_s),
+            ..Environment::in_directory(&self.dir)
         };
         let context = Context::new(environment, Arc::new(Unattended));
         context.allow_host_certificate();

@@ -2,9 +2,10 @@
 
 use runbook_model::advice::command::RUNS;
 use runbook_model::event::Record;
+use runbook_model::history::{RunSummary, UnfinishedRun};
 use runbook_model::plan::Plan;
 use runbook_report::text::escape;
-use runbook_run::{RunState, RunsDir};
+use runbook_run::{RunState, RunsDir, summarize};
 
 use crate::context::{Context, Failure};
 
@@ -36,6 +37,30 @@ pub fn no_run(run: &str, runs: &RunsDir) -> Failure {
         ),
     };
     Failure::input(message, format!("{help}{elsewhere}"))
+}
+
+/// Whether the last process in this control node's journal of a run was started here.
+pub fn ran_here(run: &str, state: &RunState, context: &Context) -> bool {
+    *state.continued_by.last().unwrap_or(&state.operator) == context.environment.operator
+        && runs_dir(context).adopted_turn(run).is_none_or(|turn| state.turn > turn)
+}
+
+/// Adds what only this control node knows. A process holds its run's journal open until it ends, so
+/// nobody has to wait here for that run's lock to fall silent.
+pub fn as_seen_here(run: UnfinishedRun, flags: String, context: &Context) -> UnfinishedRun {
+    let runs = runs_dir(context);
+    let state = RunState::fold(&runs.read_intact_part(&run.run).unwrap_or_default());
+    let has_last_process =
+        |summary: &RunSummary| summary.continued_by.len() <= state.continued_by.len();
+    let has_exited =
+        run.lock.as_ref().is_some_and(|lock| lock.holder == context.environment.operator)
+            && run.summary.as_ref().is_none_or(has_last_process)
+            && ran_here(&run.run, &state, context)
+            && runs.is_idle(&run.run);
+    // These hosts may have missed the run's end, or have got only its lock.
+    let own = runs.read(&run.run).ok().filter(|_| has_exited).and_then(|all| summarize(&all));
+    let summary = own.into_iter().chain(run.summary.clone()).max_by_key(RunSummary::rank);
+    UnfinishedRun { has_exited, summary, flags, ..run }
 }
 
 pub fn plan_of(records: &[Record]) -> Result<Plan, Failure> {

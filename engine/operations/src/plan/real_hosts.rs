@@ -37,6 +37,7 @@ use crate::inputs::ansible::directory_in_use;
 use crate::inputs::command_line::cluster_flags;
 use crate::inputs::inventories;
 use crate::inputs::request::{ConnectionOptions, RunbookRequest};
+use crate::inputs::stored_runs::as_seen_here;
 
 /// A plan, and the connections it was made with.
 pub struct PlannedRun {
@@ -79,7 +80,7 @@ impl PlannedRun {
             .block_on(async { Ok(unfinished_run(&self.access.cluster.world, &self.view).await) })?;
         let cluster = self.request.cluster();
         let flags = cluster_flags(&cluster.inventory, &cluster.connection, &cluster.group);
-        Ok(run.map(|run| UnfinishedRun { flags, ..run }))
+        Ok(run.map(|run| as_seen_here(run, flags, context)))
     }
 
     /// Empty unless a guard refuses the plan.

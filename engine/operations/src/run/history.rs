@@ -5,8 +5,7 @@ use runbook_model::history::{Overtaken, RunSummary};
 use runbook_run::{RunState, summarize};
 
 use super::host_runs::{ClusterHistory, InventoryHosts, copy_failure, no_journal};
-use super::last_run::resolve_run;
-pub use super::last_run::with_earlier_run;
+use super::last_run::{Last, resolve_run};
 use super::overtaken::{overtaken_here, overtaken_on};
 use crate::context::{Context, Failure};
 use crate::inputs::request::RunHosts;
@@ -60,18 +59,24 @@ pub struct RecordedRun {
 
 /// If an inventory is given, or the run isn't stored here, the hosts are asked, too.
 pub fn read_run(run: &str, request: &RunHosts, context: &Context) -> Result<RecordedRun, Failure> {
-    context.block_on(newest_records(run, request, context))
+    context.block_on(newest_records(run, Last::Latest, request, context))
 }
 
-async fn newest_records(
+pub(super) async fn newest_records(
     run: &str,
+    last: Last,
     request: &RunHosts,
     context: &Context,
 ) -> Result<RecordedRun, Failure> {
     let runs = runs_dir(context);
-    let (run, is_stored) = resolve_run(run, request, &runs, context).await?;
-    let local = is_stored.then(|| runs.read(&run)).transpose();
-    let local = local.map_err(|e| Failure::journal(&e))?;
+    let (run, is_stored) = resolve_run(run, last, request, &runs, context).await?;
+    let local = match is_stored.then(|| runs.read(&run)).transpose() {
+        Err(error) if error.is_damage() && !request.inventory.is_empty() => {
+            context.warn(format!("{error}; using the hosts' copies"));
+            None
+        }
+        local => local.map_err(|error| Failure::journal(&error))?,
+    };
     if let Some(records) = local.clone().filter(|_| request.inventory.is_empty()) {
         let state = Some(RunState::fold(&records)).filter(|state| state.can_be_overtaken(false));
         let overtaken = state.and_then(|state| overtaken_here(&state, &runs));

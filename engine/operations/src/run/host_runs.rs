@@ -93,6 +93,8 @@ impl InventoryHosts {
 /// The histories of the members' hosts.
 pub struct ClusterHistory {
     pub history: History,
+    /// The run that holds the lock on one of them.
+    pub lock_holder: Option<String>,
     pub members: BTreeMap<HostName, MemberSpec>,
     pub world: Arc<RealWorld>,
 }
@@ -103,6 +105,8 @@ impl ClusterHistory {
         // The hosts say where their members' data is, and that finds runs under other names.
         let Observed { view, world, .. } =
             observe_all(&request.cluster(), Inquiry::default(), None, context).await?;
+        let mut answers = view.hosts.values().flatten();
+        let lock_holder = answers.find_map(|facts| Some(facts.lock.as_ref()?.run.clone()));
         let members = view.specs;
         let hosts = members.values().map(|m| (m.host.clone(), m.cluster.clone()));
         let history = History::read(&world, hosts.collect()).await;
@@ -119,7 +123,7 @@ impl ClusterHistory {
             };
             context.warn(text);
         }
-        Ok(Self { history, members, world })
+        Ok(Self { history, lock_holder, members, world })
     }
 }
 

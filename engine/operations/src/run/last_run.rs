@@ -2,24 +2,29 @@
 
 use std::collections::BTreeMap;
 
-use runbook_model::advice::command::{RESUME, ROLLBACK};
-use runbook_model::event::RunEnd;
-use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
-use runbook_run::{RunState, RunsDir, check_resume, check_rollback};
+use runbook_run::{RunState, RunsDir, check_resume};
 
 use super::host_runs::ClusterHistory;
-use crate::context::{Context, Failure, exit};
-use crate::inputs::command_line::connection_flags;
+use crate::context::{Context, Failure};
 use crate::inputs::inventories;
 use crate::inputs::inventories::absolute_inventory;
-use crate::inputs::request::{MEMBER_GROUP, RunHosts, RunRequest};
-use crate::inputs::stored_runs::{find_run, no_run, runs_dir, unreadable};
+use crate::inputs::request::{MEMBER_GROUP, RunHosts};
+use crate::inputs::stored_runs::{find_run, no_run, unreadable};
+
+/// What `last` stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Last {
+    Latest,
+    /// The cluster's last unfinished run if it has one, or else the latest.
+    Unfinished,
+}
 
 /// The run's ID, and whether its journal is stored on this machine.
 pub async fn resolve_run(
     run: &str,
+    last: Last,
     request: &RunHosts,
     runs: &RunsDir,
     context: &Context,
@@ -27,6 +32,10 @@ pub async fn resolve_run(
     if let Some(id) = find_run(run, runs)?
         && !(run == "last" && names_a_cluster(request, context)?)
     {
+        if run == "last" && last == Last::Unfinished {
+            let all = runs.list().map_err(unreadable)?;
+            return Ok((unfinished_among(all, runs).unwrap_or(id), true));
+        }
         return Ok((id, true));
     }
     if request.inventory_or_default().sources(context).is_empty() {
@@ -35,75 +44,43 @@ pub async fn resolve_run(
     if run != "last" {
         return Ok((run.to_owned(), false));
     }
-    let id = last_of_cluster(request, runs, context).await?;
+    let id = last_of_cluster(last, request, runs, context).await?;
     let is_stored = find_run(&id, runs)?.as_ref() == Some(&id);
     Ok((id, is_stored))
 }
 
-/// Adds the command for an earlier run to the failure, if `last` has nothing left to do, but that run
-/// has. It isn't continued unasked, because the operator may have forgotten it.
-pub fn with_earlier_run(
-    mut failure: Failure,
-    request: &RunRequest,
-    is_rollback: bool,
-    context: &Context,
-) -> Failure {
-    if request.run != "last" || failure.code != exit::REFUSED {
-        return failure;
-    }
-    let runs = runs_dir(context);
-    let hosts = &request.hosts;
-    let last = context.block_on(resolve_run(&request.run, hosts, &runs, context));
-    let earlier = last.ok().and_then(|(id, _)| unfinished_before(&id, is_rollback, &runs));
-    if let Some(id) = earlier {
-        let flags = connection_flags(&hosts.inventory, &hosts.variables, &hosts.connection);
-        let subcommand = if is_rollback { ROLLBACK } else { RESUME };
-        let command = subcommand.on(flags).operand(&id);
-        failure.reports.push(miette::miette!(
-            severity = miette::Severity::Advice,
-            "an earlier run on this cluster isn't finished: {command}"
-        ));
-    }
-    failure
-}
-
-/// The run that stopped halfway on the same cluster, if `last` and all runs between them left no change.
-fn unfinished_before(last: &str, is_rollback: bool, runs: &RunsDir) -> Option<String> {
-    let state_of = |id: &str| RunState::fold(&runs.read(id).unwrap_or_default());
-    let can_continue = |plan: &Plan, state: &RunState| {
-        if is_rollback {
-            check_rollback(plan, state).is_ok()
-        } else {
-            check_resume(plan, state).is_ok()
-        }
-    };
-    let own = state_of(last);
-    let own_plan = own.plan.as_deref()?;
-    if can_continue(own_plan, &own) || !has_left_nothing(&own) {
-        return None;
-    }
-
-    let all = runs.list().ok()?;
-    let earlier = all.into_iter().rev().skip_while(|id| id != last).skip(1);
-    for id in earlier {
-        let state = state_of(&id);
+/// The last of these stored runs that has left work half done, unless a later one has changed its
+/// cluster. Otherwise the last one besides backups, if it can be resumed. A control node may back up
+/// many clusters on a schedule, so the cluster is that of the last other run.
+fn unfinished_among(ids: Vec<String>, runs: &RunsDir) -> Option<String> {
+    let mut cluster = None;
+    let mut resumable = None;
+    for id in ids.into_iter().rev() {
+        let state = RunState::fold(&runs.read_intact_part(&id).unwrap_or_default());
         let Some(plan) = state.plan.as_deref() else {
+            // Its journal may be damaged, and then only the hosts can tell what it is.
+            resumable.get_or_insert(id);
             continue;
         };
-        if plan.cluster == own_plan.cluster && !has_left_nothing(&state) {
-            return (!state.is_over() && can_continue(plan, &state)).then_some(id);
+        if plan.is_backup() || cluster.as_ref().is_some_and(|name| *name != plan.cluster) {
+            continue;
+        }
+        if check_resume(plan, &state).is_ok() {
+            if state.ended.is_none() || state.touched_anything() {
+                return Some(id);
+            }
+            if cluster.is_none() {
+                resumable.get_or_insert(id);
+            }
+        }
+        if state.has_changed_cluster() {
+            break;
+        }
+        if !plan.is_rehearsal() {
+            cluster = Some(plan.cluster.clone());
         }
     }
-    None
-}
-
-fn has_left_nothing(state: &RunState) -> bool {
-    match &state.ended {
-        Some(RunEnd::RolledBack { except, .. }) => except.is_empty(),
-        Some(RunEnd::Done { changed }) => !changed,
-        Some(RunEnd::Refused { .. } | RunEnd::Locked { .. }) => true,
-        _ => false,
-    }
+    resumable
 }
 
 fn names_a_cluster(request: &RunHosts, context: &Context) -> Result<bool, Failure> {
@@ -117,26 +94,41 @@ fn names_a_cluster(request: &RunHosts, context: &Context) -> Result<bool, Failur
 /// The hosts only know the runs that locked them. If this machine has started another run since the
 /// last of those, such as a backup, `rollback last` must not reach past it.
 async fn last_of_cluster(
+    wanted: Last,
     request: &RunHosts,
     runs: &RunsDir,
     context: &Context,
 ) -> Result<String, Failure> {
     let cluster = ClusterHistory::read(request, context).await?;
+    if wanted == Last::Unfinished {
+        if let Some(run) = cluster.lock_holder {
+            return Ok(run);
+        }
+        if let Some(stopped) = cluster.history.last_unfinished(&cluster.world).await {
+            return Ok(stopped.run);
+        }
+    }
+
     let of_hosts = cluster.history.runs();
     let last = of_hosts.last().map(|line| line.run.clone());
     let stored = match &last {
         Some(last) => stored_after(last, runs),
         None => runs.list().map_err(unreadable)?,
     };
-    let is_known = |id: &String| of_hosts.iter().any(|line: &RunSummary| line.run == *id);
+    let is_known = |id: &String| of_hosts.iter().any(|line| line.run == *id);
     let is_related = |id: &String| {
         let state = RunState::fold(&runs.read(id).unwrap_or_default());
         let plan = state.plan.as_deref();
         plan.is_some_and(|plan| has_member_of(plan, &cluster.members))
             || has_inventory(&state, request)
     };
-    let own = stored.into_iter().rfind(|id| !is_known(id) && is_related(id));
-    own.or(last).ok_or_else(|| {
+    let own: Vec<_> = stored.into_iter().filter(|id| !is_known(id) && is_related(id)).collect();
+    let latest = own.last().cloned().or(last);
+    let unfinished = match wanted {
+        Last::Unfinished => unfinished_among(own, runs),
+        Last::Latest => None,
+    };
+    unfinished.or(latest).ok_or_else(|| {
         let help = "runs of earlier releases are only stored on the machine that started them";
         Failure::input(
             "neither this control node nor the hosts know of a run on this cluster",

@@ -25,6 +25,8 @@ pub mod start;
 mod start_at;
 pub mod supervise;
 mod takeover;
+#[cfg(test)]
+mod tests;
 pub mod unlock;
 mod waiting;
 pub mod way_back;

@@ -5,9 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use runbook_inventory::Inventory;
-use runbook_model::guard::{Guard, needs};
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::plan::{Plan, PlannedGuard};
+use runbook_model::plan::Plan;
 use runbook_plan::{Drift, diff_connections, secrets_at_hand};
 use runbook_run::RunState;
 use serde_json::Value as Json;
@@ -98,7 +97,7 @@ pub fn reconnect(
     if let Some(recorded) = recorded.filter(|_| !is_adopted && request.inventory.is_empty()) {
         check_given_again(&recorded.login, &connection, &inventory.variables, &extra)?;
     }
-    let hosts = hosts_of(plan);
+    let hosts = known_hosts(plan, &inventory_now, context);
     let connections = inventories::connections(&inventory_now, &hosts, &connection)?;
     let group = request.group.as_deref().or(recorded.map(|r| r.group.as_str()));
     let group = group.unwrap_or(MEMBER_GROUP).to_owned();
@@ -109,12 +108,14 @@ pub fn reconnect(
     let current = current_members(&inventory_now, plan, &group, &connection)?;
     let members = with_local_files(&plan.members, &current, is_adopted);
     if let Some(recorded) = recorded {
-        let mut changed = diff_connections(recorded, &members, &connections, &current);
+        let mut planned = members.clone();
+        planned.retain(|host, _| current.contains_key(host));
+        let mut changed = diff_connections(recorded, &planned, &connections, &current);
         changed.retain(|drift| !(is_adopted && drift.is_about_login()));
         let is_explicit = is_adopted || !request.inventory.is_empty();
         check_changes(id, &changed, is_explicit, &inventory, context)?;
     }
-    let member_hosts: Vec<HostName> = members.keys().cloned().collect();
+    let member_hosts: Vec<HostName> = current.keys().cloned().collect();
     let backup_settings = inventory_now
         .backup_settings(&member_hosts)
         .map_err(|errors| Failure::all(exit::BAD_INPUT, errors.into_problems()))?;
@@ -140,20 +141,20 @@ pub fn reconnect(
     })
 }
 
-fn hosts_of(plan: &Plan) -> Vec<HostName> {
-    let hosts = plan.members.keys().chain(plan.targets.values().flatten());
-    let mut hosts: Vec<_> = hosts.filter(|host| !host.is_hostless()).cloned().collect();
-    // A condition may be about hosts that no target names.
-    let is_condition = |planned: &&PlannedGuard| matches!(planned.guard, Guard::Condition { .. });
-    for planned in plan.guards().filter(is_condition) {
-        let asked = needs(&planned.guard, &plan.members).hosts;
-        for host in asked.into_keys() {
-            if !hosts.contains(&host) && !host.is_here() {
-                hosts.push(host);
-            }
-        }
+/// The run's hosts that the inventory still has. The others count as unreachable. An inventory that
+/// lacks all of them, or all members, is most likely the wrong one, and connecting then says so.
+fn known_hosts(plan: &Plan, inventory: &Inventory, context: &Context) -> Vec<HostName> {
+    let all = plan.hosts();
+    let is_known = |host: &&HostName| inventory.has_host(host);
+    let lacks_members = !plan.members.is_empty() && !plan.members.keys().any(|h| is_known(&h));
+    let (known, left): (Vec<_>, Vec<_>) = all.iter().partition(is_known);
+    if known.is_empty() || lacks_members {
+        return all.into_iter().collect();
     }
-    hosts
+    for host in left {
+        context.warn_once(&format!("`{host}` has left the inventory, so it counts as unreachable"));
+    }
+    known.into_iter().cloned().collect()
 }
 
 /// A run from this machine keeps its files, unless they were moved together with the inventory.
@@ -164,7 +165,11 @@ fn with_local_files(
 ) -> BTreeMap<HostName, MemberSpec> {
     let is_replaced = |path: &str| is_adopted || !Path::new(path).exists();
     let mut members = planned.clone();
-    for (spec, now) in members.values_mut().zip(current.values()) {
+    for spec in members.values_mut() {
+        // A member that has left the inventory is reached like the others.
+        let Some(now) = current.get(&spec.host).or(current.values().next()) else {
+            continue;
+        };
         if is_replaced(&spec.control_pki_dir) {
             spec.control_pki_dir.clone_from(&now.control_pki_dir);
         }
@@ -190,7 +195,11 @@ fn current_members(
 ) -> Result<BTreeMap<HostName, MemberSpec>, Failure> {
     let overrides = inventories::overrides(options);
     let mut members = BTreeMap::new();
+    let has_any = plan.members.keys().any(|host| inventory.has_host(host));
     for (host, earlier) in &plan.members {
+        if has_any && !inventory.has_host(host) {
+            continue;
+        }
         let spec = inventory
             .member_spec(host, group, &overrides)
             .map_err(|errors| Failure::all(exit::BAD_INPUT, errors.into_problems()))?;

@@ -8,7 +8,9 @@ use runbook_model::advice::command::RESUME;
 use runbook_model::event::{Event, Record, RunEnd};
 use runbook_model::last_check::Initiator;
 use runbook_model::plan::Plan;
+use runbook_model::reasons::StopReason;
 use runbook_model::saved_plan::RunConnections;
+use runbook_run::world::Observe as _;
 use runbook_run::{AskStep, Confirm, Journal, RunError, RunOptions, RunState, stop_channel};
 use tokio::sync::mpsc::unbounded_channel;
 
@@ -131,7 +133,10 @@ impl Supervision<'_> {
             overrides: self.overrides,
         };
         let world = Arc::new(self.world.with_default_timeouts(work.default_timeouts()));
-        let journal = Box::new(self.journal);
+        let journal = self.journal;
+        #[cfg(test)]
+        let journal = crate::cluster::tests::process::JournalOnDisk::new(journal, context);
+        let journal = Box::new(journal);
         let finished = match work {
             Work::Start { plan, digest, connections, initiator } => {
                 options.initiator = initiator;
@@ -147,17 +152,26 @@ impl Supervision<'_> {
                 runbook_run::rollback(world, journal, records, options).await
             }
         };
-        let watch = reader.await;
-        if let (Ok(finished), Ok(watch)) = (&finished, watch)
+        let (watch, has_begun) = reader.await.ok().unzip();
+        if let (Ok(finished), Some(watch)) = (&finished, watch)
             && matches!(finished.end, RunEnd::Failed { .. })
             && !finished.end.is_declined()
             && let Some(why) = watch.why_resume_is_futile().await
         {
             ui.advise_against_resume(why);
         }
+        let end = match finished {
+            // No host keeps this run's journal, so the executor can't even record its end.
+            Err(RunError::Journal(error)) if has_begun == Some(true) => {
+                let end = RunEnd::Failed { reason: StopReason::Failure(error.with_cure()) };
+                ui.event(self.world.now_ms(), &Event::RunEnded { end: end.clone() });
+                Ok(end)
+            }
+            finished => finished.map(|finished| finished.end).map_err(failure),
+        };
         signals.abort();
         ui.finish();
-        finished.map(|finished| finished.end).map_err(failure)
+        end
     }
 }
 
@@ -186,18 +200,21 @@ impl Prompter {
     }
 }
 
+/// Also returns whether there was any event.
 async fn pass_on(
     mut events: EventQueue,
     mut watch: WaitWatch,
     ui: Arc<dyn RunUi>,
     has_locked: Arc<AtomicBool>,
-) -> WaitWatch {
+) -> (WaitWatch, bool) {
+    let mut has_begun = false;
     loop {
         tokio::select! {
             // An event may show that the findings are out of date.
             biased;
             received = events.next() => {
-                let Some((at_ms, event)) = received else { return watch };
+                let Some((at_ms, event)) = received else { return (watch, has_begun) };
+                has_begun = true;
                 has_locked.fetch_or(matches!(event, Event::Locked { .. }), Ordering::Relaxed);
                 watch.apply(&event);
                 ui.event(at_ms, &event);

@@ -22,13 +22,13 @@ use runbook_run::{
 
 use super::files::{FetchedFiles, RunFiles};
 use super::host_runs::{InventoryHosts, copy_failure, no_journal};
-use super::last_run::resolve_run;
+use super::last_run::{Last, resolve_run};
 use super::overtaken::overtaken_on;
 use super::reconnect::{Reconnection, reconnect};
 use crate::context::{Context, Failure, Notice, exit};
 use crate::inputs::command_line::cluster_flags;
 use crate::inputs::request::RunRequest;
-use crate::inputs::stored_runs::{plan_of, runs_dir};
+use crate::inputs::stored_runs::{plan_of, ran_here, runs_dir};
 
 /// A run as far as this machine knows it.
 pub struct StoredRun {
@@ -45,27 +45,37 @@ pub struct StoredRun {
 impl StoredRun {
     pub async fn open(request: &RunRequest, context: &Context) -> Result<Self, Failure> {
         let runs = runs_dir(context);
-        let (id, is_stored) = resolve_run(&request.run, &request.hosts, &runs, context).await?;
-        if !is_stored {
-            return Ok(Self { id, journal: None, copy: None, is_adopted: true, is_own: false });
+        let hosts = &request.hosts;
+        let (id, is_stored) =
+            resolve_run(&request.run, Last::Unfinished, hosts, &runs, context).await?;
+        if request.run == "last" {
+            context.inform(format!("`last` is the run {id}"));
         }
-        let (journal, records) = runs.open(&id).map_err(|e| Failure::journal(&e))?;
-        let adopted_turn = runs.adopted_turn(&id);
-        if adopted_turn.is_none() {
-            plan_of(&records)?;
+        let of_hosts = |id| Self { id, journal: None, copy: None, is_adopted: true, is_own: false };
+        if !is_stored {
+            return Ok(of_hosts(id));
+        }
+
+        let (journal, records) = runs.open_intact_part(&id).map_err(|e| Failure::journal(&e))?;
+        // Without its first record, a journal doesn't even say which hosts to ask.
+        if records.is_empty() && hosts.inventory_or_default().sources(context).is_empty() {
+            let why = journal.damage().map(ToString::to_string);
+            let why = why.unwrap_or_else(|| format!("the journal of run `{id}` has no plan"));
+            return Err(Failure::input(why, Failure::ASK_HOSTS.to_owned()));
+        }
+        if let Some(damage) = journal.damage() {
+            context.warn(format!("{damage}; using the hosts' copies"));
+        }
+        if records.is_empty() {
+            return Ok(of_hosts(id));
         }
         let copy = JournalCopy::local(journal.text(), &records);
-        let state = &copy.state;
-        let is_own = *state.continued_by.last().unwrap_or(&state.operator)
-            == context.environment.operator
-            && adopted_turn.is_none_or(|turn| state.turn > turn);
-        let is_started = !records.is_empty();
         Ok(Self {
+            is_adopted: runs.adopted_turn(&id).is_some(),
+            is_own: ran_here(&id, &copy.state, context),
             id,
-            journal: is_started.then_some(journal),
-            copy: is_started.then_some(copy),
-            is_adopted: adopted_turn.is_some(),
-            is_own,
+            journal: Some(journal),
+            copy: Some(copy),
         })
     }
 
@@ -78,6 +88,7 @@ impl StoredRun {
         Takeover {
             local: self.copy.as_ref(),
             is_own: self.is_own,
+            is_partial: self.journal.as_ref().is_some_and(|journal| journal.damage().is_some()),
             skips_dead_hosts: request.overrides.contains_key(runbook_model::host::ATTESTED_DEAD),
             skips_waiting: request.overrides.contains_key("take-over"),
         }
@@ -134,7 +145,7 @@ impl StoredRun {
     /// Makes `newest` the journal on this machine.
     fn store(self, newest: &JournalCopy, runs: &RunsDir) -> Result<Journal, Failure> {
         let stored = match self.journal {
-            Some(journal) if newest.origin.is_none() => Ok(journal),
+            Some(journal) if newest.origin.is_none() && journal.damage().is_none() => Ok(journal),
             Some(mut journal) => journal.adopt(&newest.text).map(|()| journal),
             None => runs.adopt(&self.id, &newest.text, newest.state.turn),
         };
@@ -243,6 +254,12 @@ pub fn takeover_failure(error: &TakeoverError, run: &str, request: &RunRequest) 
             exit::BAD_INPUT,
             format!(
                 "continue it on the machine that started it, or give it up with `{}`", UNLOCK.on(request.hosts.flags()).operand(run)
+            ),
+        ),
+        TakeoverError::NoCopy => (
+            exit::BAD_INPUT,
+            format!(
+                "give the run up with `{}`, and start a new one", UNLOCK.on(request.hosts.flags()).operand(run)
             ),
         ),
         TakeoverError::AtWork(_) => (

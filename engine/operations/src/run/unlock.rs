@@ -170,10 +170,15 @@ fn result(
     let errors = answers.values().filter_map(|answer| answer.as_ref().err());
     let errors: Vec<_> = errors.map(ToString::to_string).collect();
     if !errors.is_empty() {
+        let help = if errors.len() < answers.len() {
+            "the other hosts are unlocked. Run the same command again once these are reachable, unless they are gone for good"
+        } else {
+            "run the same command again once they are reachable"
+        };
         return Err(Failure::with_message(
             exit::UNREACHABLE,
             format!("maybe still locked: {}", errors.join("; ")),
-            "run the same command again once they are reachable".to_owned(),
+            help.to_owned(),
         ));
     }
     let found = || answers.iter().filter_map(|(h, a)| Some((h, a.as_ref().ok()?)));

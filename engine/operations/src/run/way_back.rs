@@ -6,7 +6,8 @@ use runbook_model::event::RunEnd;
 use runbook_report::run::{Tracker, way_back};
 use runbook_run::RunState;
 
-use super::history::read_run;
+use super::history::newest_records;
+use super::last_run::Last;
 use super::reconnect::reconnect;
 use crate::context::Context;
 use crate::inputs::request::RunRequest;
@@ -14,7 +15,8 @@ use crate::inputs::request::RunRequest;
 /// None for any other run. A refused rollback has its own message, so this reports no error.
 pub fn instead_of_rollback(request: &RunRequest, context: &Context) -> Option<NextSteps> {
     let context = &context.without_output();
-    let records = read_run(&request.run, &request.hosts, context).ok()?.records;
+    let reading = newest_records(&request.run, Last::Unfinished, &request.hosts, context);
+    let records = context.block_on(reading).ok()?.records;
     let state = RunState::fold(&records);
     let plan = state.plan.as_deref()?;
     plan.point_of_no_return(state.points_of_no_return)?;

@@ -10,7 +10,7 @@ use runbook_model::advice::{NextSteps, Suggestion, Task};
 use runbook_model::backup_name::PendingBackup;
 use runbook_model::event::{RunEnd, StepEnd};
 use runbook_model::history::instead_of_resume;
-use runbook_model::host::ATTESTED_DEAD;
+use runbook_model::host::{ATTESTED_DEAD, HostName};
 use runbook_model::impasse::Impasse;
 use runbook_model::installation::BECOME_HELP;
 use runbook_model::plan::Plan;
@@ -32,7 +32,8 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
 
 fn after_impasse(impasse: &Impasse, tracker: &Tracker, plan: &Plan, flags: &str) -> NextSteps {
     let command = |subcommand: Subcommand| subcommand.on(flags).operand(&plan.run);
-    let can_roll_back = tracker.points_of_no_return == 0 && !tracker.rolling_back;
+    let has_worked = tracker.steps.values().any(|step| !step.hosts.is_empty());
+    let can_roll_back = has_worked && tracker.points_of_no_return == 0 && !tracker.rolling_back;
     let mut steps = impasse.next_steps(&command, can_roll_back);
     match impasse {
         Impasse::Unreachable(_) => {
@@ -117,7 +118,7 @@ fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextS
                 .or(show("shows the full details first"))
         }
         RunEnd::Locked { .. } => NextSteps::task(format!(
-            "wait for that run to finish; `{}` shows how far it is, and what to do if it has stopped",
+            "let that run finish, or end it if it has stopped: `{}` shows how far it is, and what to do",
             STATUS.on(cluster)
         )),
         RunEnd::LockLost { .. } => NextSteps::task(format!(
@@ -189,21 +190,26 @@ fn without_dead_hosts(tracker: &Tracker, plan: &Plan, flags: &str) -> Option<Sug
 }
 
 /// The hosts that didn't get their work, or didn't report its end. None if there are none, or if one of
-/// them has a member: a run can't continue without that.
+/// them still has a member: a run can't continue without that.
 fn silent_hosts(tracker: &Tracker, plan: &Plan) -> Option<String> {
-    let step = tracker
+    let (number, step) = tracker
         .steps
-        .values()
-        .rfind(|step| matches!(step.end, Some(StepEnd::Unknown | StepEnd::Unreachable)))?;
+        .iter()
+        .rfind(|(_, step)| matches!(step.end, Some(StepEnd::Unknown | StepEnd::Unreachable)))?;
     let is_silent = |outcomes: &Vec<Outcome>| {
         outcomes.first() == Some(&Outcome::NotStarted)
             || (outcomes.iter()).any(|outcome| matches!(outcome, Outcome::Unknown { .. }))
     };
-    let silent = step.hosts.iter().filter(|(host, view)| {
-        !host.is_here() && view.skipped.is_none() && view.outcomes.as_ref().is_none_or(is_silent)
-    });
-    let hosts: Vec<_> = silent.map(|(host, _)| host).collect();
-    if hosts.is_empty() || hosts.iter().any(|host| plan.members.contains_key(*host)) {
+    let is_missing = |host: &&HostName| {
+        let view = step.hosts.get(*host);
+        let has_no_answer = view.is_some_and(|view| view.outcomes.as_ref().is_none_or(is_silent));
+        !host.is_here()
+            && view.is_none_or(|view| view.skipped.is_none())
+            && (has_no_answer || !tracker.reached.contains(*host))
+    };
+    let work = tracker.planned_step(*number)?.work.iter();
+    let hosts: Vec<_> = work.map(|work| &work.host).filter(is_missing).collect();
+    if hosts.is_empty() || hosts.iter().any(|host| plan.counts_on_member(host, number - 1)) {
         return None;
     }
     let names: Vec<_> = hosts.iter().map(|host| host.as_str()).collect();

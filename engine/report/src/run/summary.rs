@@ -1,7 +1,7 @@
 //! The last screen of a run: its result, the failures, the cluster's health, and the next commands.
 
 use runbook_diagnosis::advice::{guard_name, own_line};
-use runbook_model::advice::command::SHOW;
+use runbook_model::advice::command::{SHOW, UNLOCK};
 use runbook_model::event::{RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
@@ -75,6 +75,18 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
     screen.set_state(tone, format!("{} {result}  ({when})", plan.runbook));
 
     add_notes(&mut screen, tracker, plan, end);
+    // After other ends, the next command takes care of the locks.
+    let is_final =
+        matches!(end, RunEnd::Done { .. } | RunEnd::RolledBack { .. } | RunEnd::Refused { .. });
+    if is_final && tracker.has_unlocked && !tracker.locked.is_empty() {
+        let hosts: Vec<_> = tracker.locked.iter().map(HostName::as_str).collect();
+        let unlock = UNLOCK.on(flags).operand(&plan.run);
+        let text = format!(
+            "warning: the lock on {} couldn't be released; unless that host is gone for good, run `{unlock}` once it responds",
+            hosts.join(", ")
+        );
+        screen.warn(text, Vec::new());
+    }
     // The four lines would only repeat the plan, unless there is an outage to report.
     if let Some(impact) = Impact::of_run(tracker)
         && impact.down.tone == Tone::Bad

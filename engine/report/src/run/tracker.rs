@@ -1,6 +1,6 @@
 //! The state of a run, computed from its events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_model::action::Outcome;
 use runbook_model::event::{Event, Record, RunEnd, StepEnd};
@@ -46,6 +46,12 @@ pub struct Tracker {
     pub rolling_back: bool,
     /// How many points of no return have been passed.
     pub points_of_no_return: usize,
+    /// The hosts whose lock the run holds.
+    pub locked: BTreeSet<HostName>,
+    /// Its last process has tried to release them.
+    pub has_unlocked: bool,
+    /// Those that its last process has locked, and so has reached.
+    pub reached: BTreeSet<HostName>,
     pub end: Option<RunEnd>,
     pub(super) headway: Headway,
     /// Set if a diagnosis after its failure shows that it can't finish.
@@ -255,10 +261,16 @@ impl Tracker {
             Event::RollbackStarted { .. } => self.rolling_back = true,
             Event::IrreversiblePassed => self.points_of_no_return += 1,
             Event::RunEnded { end } => self.end = Some(end.clone()),
-            Event::Continued { .. }
-            | Event::Locked { .. }
-            | Event::Unlocked { .. }
-            | Event::Confirmed { .. }
+            Event::Locked { hosts } => {
+                self.locked.extend(hosts.iter().cloned());
+                self.reached.extend(hosts.iter().cloned());
+            }
+            Event::Unlocked { hosts } => {
+                self.locked.retain(|host| !hosts.contains(host));
+                self.has_unlocked = true;
+            }
+            Event::Continued { .. } => self.reached.clear(),
+            Event::Confirmed { .. }
             | Event::MembersInspected { .. }
             | Event::KeysWritten { .. }
             | Event::ProgramPrinted { .. }
@@ -270,6 +282,7 @@ impl Tracker {
     pub fn prepare_for_resume(&mut self) {
         self.quorum = None;
         self.end = None;
+        self.has_unlocked = false;
     }
 
     fn step(&mut self, number: usize) -> &mut StepView {

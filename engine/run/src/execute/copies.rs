@@ -73,6 +73,11 @@ impl HostCopies {
         known.push_str(text.get(known.len()..).unwrap_or_default());
     }
 
+    /// Whether a host keeps a copy, and responds.
+    pub(super) fn has_any(&self) -> bool {
+        !self.shared.answering_hosts().is_empty()
+    }
+
     pub(super) fn is_keeper(&self, host: &HostName) -> bool {
         self.keepers.contains(host) && !self.shared.progress().text.is_empty()
     }

@@ -1,11 +1,14 @@
-//! Lets a run continue without the hosts that the operator has attested as dead. A member's host is
-//! never left behind: the plan's steps and guards count on that member.
+//! Lets a run continue without hosts: those that a step may skip, and those that the operator has
+//! attested as dead. A member's host is only left behind once the run has removed that member: until
+//! then, steps and guards count on it.
+
+use std::collections::BTreeMap;
 
 use runbook_model::advice::command::UNLOCK;
 use runbook_model::event::Event;
-use runbook_model::facts::ProbeRequest;
+use runbook_model::facts::{HostError, ProbeRequest};
 use runbook_model::host::{ATTESTED_DEAD, HostName};
-use runbook_model::plan::{PlanStep, PlannedGuard};
+use runbook_model::plan::{OnUnreachable, PlanStep, PlannedGuard, Strategy};
 use tokio::task::JoinSet;
 
 use super::locks::lock_hosts;
@@ -17,18 +20,12 @@ impl Executor {
             return Ok(());
         }
 
-        // A host that only refuses the login is alive, whatever was attested.
-        let mut probes = JoinSet::new();
-        for host in lock_hosts(&self.plan) {
-            if !self.claimed.contains(&host) && !self.plan.members.contains_key(&host) {
-                let world = self.world.clone();
-                probes.spawn(async move {
-                    let answer = world.probe(&host, &ProbeRequest::default()).await;
-                    answer.is_err_and(|e| e.is_unreachable()).then_some(host)
-                });
-            }
-        }
-        self.state.left_behind = probes.join_all().await.into_iter().flatten().collect();
+        let passed = self.state.steps.keys().copied().rfind(|step| self.state.is_passed(*step));
+        let mut hosts = lock_hosts(&self.plan);
+        hosts.retain(|host| {
+            !self.claimed.contains(host) && !self.plan.counts_on_member(host, passed.unwrap_or(0))
+        });
+        self.state.left_behind = self.unreachable_among(hosts).await.into_keys().collect();
         if self.state.left_behind.is_empty() {
             return Ok(());
         }
@@ -42,6 +39,47 @@ impl Executor {
             ),
         });
         self.record(warnings.collect())
+    }
+
+    /// A host that only refuses the login is alive, so it isn't among them.
+    async fn unreachable_among(
+        &self,
+        hosts: impl IntoIterator<Item = HostName>,
+    ) -> BTreeMap<HostName, HostError> {
+        let mut probes = JoinSet::new();
+        for host in hosts {
+            let world = self.world.clone();
+            probes.spawn(async move {
+                let error = world.probe(&host, &ProbeRequest::default()).await.err()?;
+                error.is_unreachable().then_some((host, error))
+            });
+        }
+        probes.join_all().await.into_iter().flatten().collect()
+    }
+
+    /// A guard can't hold without its host, so `on unreachable skip` comes first. Returns whether any
+    /// host was skipped.
+    pub(super) async fn skip_unreachable_hosts(
+        &mut self,
+        step: &PlanStep,
+        hosts: &[HostName],
+    ) -> Result<bool, RunError> {
+        // In a rolling step, a host that is off now may be back when its turn comes.
+        let is_guarded = !step.requires.is_empty() && step.strategy == Strategy::Parallel;
+        if step.on_unreachable != OnUnreachable::Skip || !is_guarded {
+            return Ok(false);
+        }
+        let unreachable = self.unreachable_among(hosts.to_vec()).await;
+        let skip = |(host, error): (_, HostError)| Event::HostSkipped {
+            step: step.number,
+            host,
+            reason: error.to_string(),
+        };
+        let events: Vec<_> = unreachable.into_iter().map(skip).collect();
+        if events.is_empty() {
+            return Ok(false);
+        }
+        self.record(events).map(|()| true)
     }
 
     pub(super) fn skip_dead_hosts(&mut self, step: &PlanStep) -> Result<(), RunError> {

@@ -114,7 +114,7 @@ pub struct FinishedRun {
 /// Why a run stopped without a regular end.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// Events can't be recorded, so nothing new was started. Running work continues on its hosts;
+    /// Events can't be recorded anywhere, so nothing new was started. Running work continues on its hosts;
     /// `resume` asks them.
     #[error(transparent)]
     Journal(#[from] JournalError),
@@ -266,6 +266,8 @@ struct Executor {
     healthy_before_undo: BTreeMap<usize, usize>,
     /// The operator has answered a `confirm` with Ctrl-C.
     is_prompt_interrupted: bool,
+    /// Why only the hosts get the journal's records.
+    journal_fault: Option<JournalError>,
 }
 
 impl Executor {
@@ -285,6 +287,7 @@ impl Executor {
             secret_outputs: BTreeMap::new(),
             healthy_before_undo: BTreeMap::new(),
             is_prompt_interrupted: false,
+            journal_fault: None,
             world,
             ledger,
             plan: Arc::new(plan),
@@ -312,7 +315,14 @@ impl Executor {
     /// Records events, then applies them.
     fn record(&mut self, events: Vec<Event>) -> Result<(), RunError> {
         let at_ms = self.world.now_ms();
-        self.ledger.append(&events, at_ms)?;
+        if let Err(error) = self.ledger.append(&events, at_ms) {
+            // The hosts' copies are enough for any control node to continue the run.
+            if !self.copies.has_any() || !self.ledger.continue_in_memory() {
+                return Err(error.into());
+            }
+            self.journal_fault = Some(error);
+            self.ledger.append(&events, at_ms)?;
+        }
         self.copies.follow(self.ledger.text());
         for event in events {
             self.has_urgent_records |=
@@ -322,6 +332,15 @@ impl Executor {
             let _ = self.options.events.send((at_ms, event));
         }
         Ok(())
+    }
+
+    /// A journal that can't be written fails the run, but not in the middle of an outage or a rollback.
+    fn journal_failure(&self, next: &Next<'_>) -> Option<RunFailure> {
+        let error = self.journal_fault.as_ref()?;
+        let must_go_on = self.state.rollback.is_some()
+            || self.state.is_in_outage()
+            || matches!(next, Next::End(_));
+        (!must_go_on).then(|| RunFailure::Failed(error.with_cure()))
     }
 
     async fn run(mut self, undo: Option<StopReason>) -> Result<FinishedRun, RunError> {
@@ -449,6 +468,7 @@ impl Executor {
                 Box::pin(self.take_baseline()).await?;
             }
             let flow = match next {
+                _ if let Some(failure) = self.journal_failure(&next) => Flow::Failed(failure),
                 Next::Requires => self.check_requirements().await?,
                 Next::Confirm(prompt) => self.confirm(prompt).await?,
                 Next::Irreversible => self.pass_point_of_no_return().await?.into(),
@@ -533,6 +553,12 @@ impl Executor {
     async fn finish(mut self, end: RunEnd) -> Result<FinishedRun, RunError> {
         self.record_final_quorum().await?;
         let end = self.release_after(end).await?;
+        if let (Some(error), RunEnd::Done { .. } | RunEnd::RolledBack { .. }) =
+            (&self.journal_fault, &end)
+        {
+            let text = format!("only the hosts have the run's last records: {error}");
+            self.record(vec![Event::Warning { step: 0, host: HostName::here(), text }])?;
+        }
         self.record(vec![Event::RunEnded { end: end.clone() }])?;
         self.copies.flush(&self.summary_line()).await;
         Ok(FinishedRun { end, state: self.state })

@@ -280,6 +280,9 @@ impl Executor {
         if fresh.is_empty() {
             return Ok(BatchDecision::Start(in_flight));
         }
+        if Box::pin(self.skip_unreachable_hosts(step, &fresh)).await? {
+            return Ok(BatchDecision::Retry);
+        }
         if let Some(failure) = self.gate_work(step, &fresh).await? {
             return Ok(BatchDecision::Failed(failure));
         }

@@ -252,3 +252,29 @@ fn refuses_what_a_newer_release_wrote() {
         assert!(error.contains(reason), "{error}");
     }
 }
+
+#[test]
+fn a_copy_replaces_what_a_journal_has_lost() {
+    let (_dir, runs) = sample_run();
+    let path = runs.path("r1").unwrap();
+    let copy = fs::read_to_string(&path).unwrap();
+    let mut damaged = copy.clone().into_bytes();
+    damaged[copy.len() / 2..][..20].fill(0);
+    fs::write(&path, &damaged).unwrap();
+
+    let (mut journal, records) = runs.open_intact_part("r1").unwrap();
+    assert!(journal.damage().is_some() && (1..events().len()).contains(&records.len()));
+    assert_eq!(fs::read(&path).unwrap(), damaged);
+    assert!(!runs.is_idle("r1"));
+    journal.adopt(&copy).unwrap();
+    assert_eq!(runs.read("r1").unwrap().len(), events().len());
+
+    assert!(journal.continue_in_memory());
+    journal.append(&[Event::StopRequested], 8).unwrap();
+    let copy = journal.text().to_owned();
+    drop(journal);
+    assert!(runs.is_idle("r1"));
+    assert!(matches!(runs.read("r1"), Err(JournalError::Incomplete { .. })));
+    runs.open_intact_part("r1").unwrap().0.adopt(&copy).unwrap();
+    assert_eq!(runs.read("r1").unwrap().len(), events().len() + 1);
+}

@@ -23,6 +23,7 @@ use crate::model::Model;
 
 pub use judge::{Breach, SafetyRule};
 pub use operator::ScheduleEnd;
+pub use random::Rng;
 pub use runner::{Campaign, Counterexample, ExcludedStart, FaultTally, Report, StartTally};
 pub use schedule::Schedule;
 pub use scheduled_fault::{HostFault, ScheduledFault};

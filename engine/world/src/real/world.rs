@@ -68,10 +68,7 @@ pub(super) struct RealWorldState {
 impl RealWorldState {
     /// How a host is reached, if the inventory contains it.
     pub(super) fn access(&self, host: &HostName) -> Result<&HostAccess, HostError> {
-        self.hosts.get(host).ok_or_else(|| HostError::Unreachable {
-            host: host.clone(),
-            detail: "the host isn't in the inventory".to_owned(),
-        })
+        self.hosts.get(host).ok_or_else(|| HostError::not_in_inventory(host))
     }
 
     /// The connection to a host that can run programs.

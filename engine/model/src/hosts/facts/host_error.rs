@@ -96,6 +96,11 @@ impl<'de> Deserialize<'de> for SudoFailure {
 }
 
 impl HostError {
+    pub fn not_in_inventory(host: &HostName) -> Self {
+        let detail = "the host isn't in the inventory".to_owned();
+        Self::Unreachable { host: host.clone(), detail }
+    }
+
     /// Whether the host may be down. One that rejects a login, a key or sudo is running.
     pub const fn is_unreachable(&self) -> bool {
         matches!(self, HostError::Unreachable { .. } | HostError::Timeout { .. })

@@ -4,10 +4,8 @@ mod answers;
 mod probes;
 
 use std::collections::BTreeMap;
-use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use runbook_backups::{BackupError, BackupKeys, PlainSnapshot};
 use runbook_etcd::CertificateFiles;
 use runbook_model::action::Outcome;
 use runbook_model::auth::{AuthFacts, AuthState, Logins};
@@ -18,10 +16,9 @@ use runbook_model::host::{Connection, HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::leases::Leases;
 use runbook_model::peer_tls::{PeerCheck, RefusedCertificate};
-use runbook_model::plan::Plan;
-use runbook_model::snapshot_name::{HostPath, SnapshotName};
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
-use runbook_model::view::{SnapshotFacts, View};
+use runbook_model::view::SnapshotFacts;
 use runbook_model::vitals::Sample;
 use runbook_run::world::{
     DatabasePair, JournalUpdate, KeptHistory, KeptRun, Observe, Order, Progress, SearchPlace,
@@ -83,25 +80,17 @@ pub fn unless_replayed(
     mut connections: BTreeMap<HostName, Connection>,
     context: &Context,
 ) -> BTreeMap<HostName, Connection> {
-    if !Recording::from_context(context).is_live {
+    if context.shared::<Attached>().get().is_some_and(|recording| !recording.is_live) {
         connections.clear();
     }
     connections
 }
 
-/// Stands in for [`RealWorld`]. Even in a replay, the real one reads this machine's files.
+/// Even in a replay, the real world reads this machine's files.
 pub struct RecordedWorld {
     real: RealWorld,
     members: BTreeMap<HostName, MemberSpec>,
     recording: Arc<Recording>,
-}
-
-impl Deref for RecordedWorld {
-    type Target = RealWorld;
-
-    fn deref(&self) -> &RealWorld {
-        &self.real
-    }
 }
 
 impl RecordedWorld {
@@ -129,18 +118,6 @@ impl RecordedWorld {
         let ask = self.real.find_client_certificate(spec, candidates);
         self.answer(question, ask).await
     }
-
-    pub async fn fetch_snapshot(
-        self: Arc<Self>,
-        host: HostName,
-        _: &HostPath,
-        _: BackupKeys,
-    ) -> Result<PlainSnapshot, BackupError> {
-        unimplemented!("recording a snapshot on {host}")
-    }
-
-    /// Counting needs whole databases, so plans stay without these figures.
-    pub async fn count_losses(&self, _: &mut Plan, _: &View) {}
 
     fn answer<T: Serialize + DeserializeOwned>(
         &self,

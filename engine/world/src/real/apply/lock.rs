@@ -170,9 +170,8 @@ impl RealWorld {
         let frames = self.run_lock_program(target, LockCommand::ShowHistory, &none);
         let mut kept = KeptHistory::default();
         for file in files(frames.await?) {
-            let lines = file.text.split(|b| *b == b'\n').filter(|l| !l.is_empty());
-            let read: Vec<_> = lines.clone().flat_map(serde_json::from_slice).collect();
-            kept.unreadable += lines.count() - read.len();
+            let (read, unreadable) = parse_history(&file.text);
+            kept.unreadable += unreadable;
             kept.files.push(read);
         }
         Ok(kept)
@@ -195,6 +194,19 @@ impl RealWorld {
         frames.iter().try_for_each(|f| check(host, f))?;
         Ok(frames)
     }
+}
+
+/// The lines of a history, and how many can't be read. A power cut leaves zeros where it has lost a
+/// line, and the next line follows them. The other hosts have the lost one, and no one could repair it.
+fn parse_history(text: &[u8]) -> (Vec<RunSummary>, usize) {
+    let mut read = Vec::new();
+    let mut unreadable = 0;
+    for line in text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
+        let count = read.len();
+        read.extend(line.split(|byte| *byte == 0).flat_map(serde_json::from_slice::<RunSummary>));
+        unreadable += usize::from(read.len() == count && !line.contains(&0));
+    }
+    (read, unreadable)
 }
 
 /// Fails for the frames that any of the programs may end with.
@@ -221,4 +233,17 @@ fn files(frames: Vec<Frame>) -> Vec<KeptJournal> {
         }
     }
     files
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse_history;
+
+    #[test]
+    fn zeros_from_a_power_cut_hide_no_line_and_are_no_fault() {
+        let text = b"{\"run\":\"a\"}\n{\"ru\0\0\0{\"run\":\"b\"}\nedited\n\0\0";
+        let (read, unreadable) = parse_history(text);
+        assert_eq!(read.iter().map(|line| &*line.run).collect::<Vec<_>>(), ["a", "b"]);
+        assert_eq!(unreadable, 1);
+    }
 }
