@@ -27,6 +27,9 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// after seven seconds.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(12);
 
+/// etcd refuses a change with this while it isn't connected to enough voters.
+const UNHEALTHY: &str = "unhealthy cluster";
+
 /// etcd's API, as far as planned changes need it. Members are named by their hosts.
 pub trait ClusterApi: Sync {
     /// The member's name, for messages.
@@ -145,7 +148,7 @@ impl FailedCall {
 /// leader, so that a retry is worthwhile.
 pub fn is_transient(message: &str) -> bool {
     const TRANSIENT: [&str; 8] = [
-        "unhealthy cluster",
+        UNHEALTHY,
         "no leader",
         "leader changed",
         "not leader",
@@ -197,6 +200,8 @@ pub enum ChangeError {
     NoVote { name: String },
     #[error("`{name}` is already listed as a voter, but its vote can't be checked: {why}")]
     UncheckedVote { name: String, why: String },
+    #[error("etcd accepts no new member while the voter `{name}` doesn't respond")]
+    VoterDown { name: String },
     /// The learner didn't catch up in time.
     #[error("`{name}` can't be promoted yet: {why}")]
     Behind {

@@ -6,9 +6,10 @@ use runbook_model::facts::{EtcdProcess, ProbeRequest, ServiceFacts};
 use runbook_model::installation::next_settings;
 use runbook_model::version::Version;
 
+use super::member::configure::has_no_data;
 use super::member::wal_dir;
 use super::runtime::{self, Service};
-use super::{VerbCall, VerbContext, Work, refuse, starting_version};
+use super::{VerbCall, VerbContext, Work, data, refuse, starting_version};
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::member;
 use crate::value::Value;
@@ -66,6 +67,15 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             *wait_s = 0;
         }
         draft.summary += ", without waiting until it has ended";
+    }
+    // `configure member` has this undo, too, but a former member's settings may need no change.
+    if let Some(spec) = unit.member
+        && state != ServiceState::Stopped
+        && has_no_data(context, spec)
+        && let Some(before) = context.at_start.facts(&spec.host)
+        && next_settings(before, spec) == next_settings(context.facts, spec)
+    {
+        draft.undo.extend(data::move_new_data(context, spec));
     }
     let mut work = Work::from(vec![draft]);
     if state != ServiceState::Stopped && !context.may_have_new_files() {

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     ApiCall, CatchUp, ChangeError, ClusterApi, ClusterChanger, FailedCall, HealthyVoter, PAUSE,
+    UNHEALTHY,
 };
 
 /// Time to find out the outcome of a change that got no answer.
@@ -86,7 +87,27 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
             return Ok(false);
         }
         let call = ApiCall::AddMember { peer_urls, learner };
-        self.change_members(voter.host, call, is_listed).await
+        match self.change_members(voter.host, call, is_listed).await {
+            // etcd also says this for a few seconds after any change, but those have passed by now.
+            Err(ChangeError::Refused { source, .. })
+                if source.to_string().contains(UNHEALTHY)
+                    && let Some(name) = self.silent_voter(&voter.members).await? =>
+            {
+                Err(ChangeError::VoterDown { name })
+            }
+            result => result,
+        }
+    }
+
+    async fn silent_voter(&self, members: &[Member]) -> Result<Option<String>, ChangeError> {
+        for host in self.target.through {
+            let name = self.name(host);
+            let votes = members.iter().any(|member| member.name == name && !member.is_learner);
+            if votes && self.status(host).await?.is_err() {
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
     }
 
     pub(super) async fn promote(

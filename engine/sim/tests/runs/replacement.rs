@@ -10,7 +10,7 @@ use runbook_model::event::RunEnd;
 use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
 use runbook_sim::scenario::{HostEvent, InitialState};
-use runbook_sim::{Model, SimWorld, run};
+use runbook_sim::{Model, OrderRef, SimWorld, Trigger, run};
 use serde_json::json;
 
 use crate::commands::Command;
@@ -106,7 +106,8 @@ fn no_failure_on_the_new_host_costs_a_voter() {
         let site = Site::new(members, &[]);
         let plan = site.plan(old, &[]);
         let mut rollbacks = 0;
-        for step in plan.steps() {
+        // By then, the successor has a vote, and only the old member's removal goes through it.
+        for step in plan.steps().filter(|step| step.title != "Remove the old member") {
             let work = step.work.iter().filter(|work| work.host == site.new);
             let actions = work.flat_map(|work| work.actions.iter().enumerate());
             for (at, planned) in actions.filter(|(_, planned)| planned.may_change()) {
@@ -133,6 +134,35 @@ fn no_failure_on_the_new_host_costs_a_voter() {
         }
         assert!(rollbacks > 10, "only {rollbacks} actions were tried");
     }
+}
+
+#[test]
+fn the_death_of_the_old_host_never_leaves_four_voters() {
+    let site = Site::new(3, &[]);
+    let plan = site.plan(1, &[]);
+    let mut has_joined = false;
+    for step in plan.steps().filter(|step| step.changing_hosts().next().is_some()) {
+        let work = &step.work[0];
+        let order = OrderRef { host: work.host.clone(), step: step.number, undo: false };
+        let (end, after) = ending(&site.model, &plan, |world| {
+            world.on(Trigger::OrderEnds(order), |model| model.power_off(&host(1)));
+        });
+        has_joined |= step.title == "Join";
+
+        let what = format!("{}: {end:?}", step.title);
+        let names: Vec<_> = listed(&after, 2).into_iter().map(|member| member.name).collect();
+        assert_eq!(names.len(), 3, "{what}");
+        assert_eq!(names.contains(&"etcd4".to_owned()), has_joined, "{what}");
+        match end {
+            RunEnd::RolledBack { reason, .. } => {
+                assert!(!has_joined && reason.to_string().contains("`etcd1`"), "{what}");
+            }
+            // Its own answer was lost.
+            RunEnd::Unknown { .. } => assert_eq!(work.host, host(1), "{what}"),
+            end => assert_eq!(end, RunEnd::Done { changed: true }, "{what}"),
+        }
+    }
+    assert!(has_joined);
 }
 
 /// The member list, as this member reports it.
