@@ -165,6 +165,24 @@ fn repair_counts_the_data_that_a_failed_run_has_moved_away() {
 
 #[runbook_test::needs(server)]
 #[test]
+fn repair_offers_the_data_that_an_unlocked_run_has_moved_away() {
+    let cluster = deployed(3, "");
+    ends_with(0, &cluster, "exec backup");
+    put(&cluster, "new", 3);
+    own_restore(&cluster, "Restore", "false");
+    ends_with(2, &cluster, "exec own.etcdrb --yes --override restore-over-live --reason test");
+    ends_with(0, &cluster, "unlock last");
+
+    let text = ends_with(3, &cluster, "repair --yes");
+    let first = text.split("choice: runbook ").nth(1).unwrap_or_default();
+    let command = first.split(" returns to the data").next().unwrap_or_default();
+    assert!(command.contains("snapshot=etcd1:") && !command.contains("--override"), "{text}");
+    ends_with(0, &cluster, &format!("{} --yes", command.replace(" -i 3.inv", "")));
+    assert_eq!(count(&cluster, "new"), 3);
+}
+
+#[runbook_test::needs(server)]
+#[test]
 fn the_undo_of_a_deploy_spares_the_keys_of_clients() {
     let cluster = deployed(1, "");
     put(&cluster, "new", 1);

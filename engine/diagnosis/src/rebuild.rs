@@ -79,6 +79,7 @@ pub(crate) fn rebuild(view: &View, out: &mut Remedies) {
     match sources.as_slice() {
         // The PVCs may have data, and the first run reads them.
         [] if view.specs.keys().any(|host| has_unread_pvc(host, view)) => return,
+        [] | [_] if offer_stranded_data(sources.first(), view, out) => return,
         [] => {
             let restore = pass_snapshot();
             let is_blank = hosts_without_etcd(view).len() == view.specs.len();
@@ -123,6 +124,25 @@ pub(crate) fn rebuild(view: &View, out: &mut Remedies) {
         }
     }
     explain_other_runbook(sources.first(), members.first(), view, out);
+}
+
+/// A run has moved the members' data away, and was then given up. It may have been meant to get rid of
+/// that data, so a person decides, unless `other` has all of it. Returns whether there is such a choice.
+fn offer_stranded_data(other: Option<&DataCopy<'_>>, view: &View, out: &mut Remedies) -> bool {
+    let Some((host, dir)) = view.specs.keys().find_map(|h| Some((h, view.stranded_dir(h)?))) else {
+        return false;
+    };
+    let other = other.and_then(|copy| from_copy(copy, view));
+    if view.has_named_backup() || other.as_ref().is_some_and(|remedy| remedy.keeps_all) {
+        return false;
+    }
+    let job = Job::Restore { snapshot: Some(format!("{host}:{dir}")), without: Vec::new() };
+    let mut back = Remedy::new(job, "returns to the data that the stopped run has moved away");
+    back.may_override.extend([(ATTESTED_DEAD, risk_of_attesting(view)), CLOCK_SKEW, WITHOUT_BUMP]);
+    out.choices.extend([vec![back], Vec::from_iter(other.clone())]);
+    out.with_discard = other;
+    out.task = Some(DECIDE.to_owned());
+    true
 }
 
 /// Says why a recovery was preferred to a restore, or a restore to a recovery.

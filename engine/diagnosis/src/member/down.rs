@@ -30,7 +30,9 @@ impl Member<'_> {
             let summary = format!("down: it has no data in {}", self.spec.data_dir);
             let host = &self.spec.host;
             let hint = moved.map(|dir| {
-                format!("an earlier run has kept older data; `-e snapshot={host}:{dir}` uses it")
+                format!(
+                    "an earlier run has moved its data away; `-e snapshot={host}:{dir}` uses it"
+                )
             });
             return Finding::new(Cause::NoData, summary).clearly_shown_by(hint);
         }
