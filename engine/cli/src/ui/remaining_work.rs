@@ -9,7 +9,7 @@ use runbook_run::{RunState, WorkPhase, steps_that_may_run, undo_actions};
 
 pub fn describe_takeover(plan: &Plan, state: &RunState, is_undone: bool, style: Style) -> String {
     format!(
-        "{} started this {} on another machine. {}\n",
+        "{} started this {} run, and its journal comes from the hosts. {}\n",
         escape(&state.operator),
         escape(&plan.runbook),
         remaining_work(plan, state, is_undone, style)

@@ -62,7 +62,9 @@ impl Impact {
         let has_ended =
             matches!(tracker.end, Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. }));
         if loses.tone == Tone::Bad && !has_ended {
-            loses.text.insert_str(0, "once it is finished: ");
+            if tracker.points_of_no_return == 0 {
+                loses.text.insert_str(0, "once it is finished: ");
+            }
             lost_keys = None;
         } else if loses.tone == Tone::Bad && !tracker.warnings.is_empty() {
             loses.text += " (as planned; the warnings say what the run left out)";

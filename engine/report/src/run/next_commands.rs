@@ -111,10 +111,7 @@ fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextS
             NextSteps::run(show("full details"))
         }
         RunEnd::RolledBack { .. } => {
-            let other_file = saved_snapshot(tracker, plan)
-                .map(|file| format!("with another file than `{file}`: that backup stays"));
-            let how = other_file.as_deref().unwrap_or("again");
-            NextSteps::task(format!("fix the cause, then run the same command {how}{hint}"))
+            NextSteps::task(format!("fix the cause, then {}{hint}", new_attempt(tracker, plan)))
                 .or(show("shows the full details first"))
         }
         RunEnd::Locked { .. } => NextSteps::task(format!(
@@ -187,6 +184,16 @@ fn without_dead_hosts(tracker: &Tracker, plan: &Plan, flags: &str) -> Option<Sug
         resume.overrides([ATTESTED_DEAD]),
         format!("continues without {hosts}; only for a host that is off for good"),
     ))
+}
+
+/// After a `resume`, "the same command" would be the wrong one.
+fn new_attempt(tracker: &Tracker, plan: &Plan) -> String {
+    let runbook = format!("`{}`", plan.runbook);
+    let what = if tracker.is_continued { &runbook } else { "the same command" };
+    match saved_snapshot(tracker, plan) {
+        Some(file) => format!("run {what} with another file than `{file}`: that backup stays"),
+        None => format!("run {what} again"),
+    }
 }
 
 /// The hosts that didn't get their work, or didn't report its end. None if there are none, or if one of

@@ -52,6 +52,8 @@ pub struct Tracker {
     pub has_unlocked: bool,
     /// Those that its last process has locked, and so has reached.
     pub reached: BTreeSet<HostName>,
+    /// Its last process is a `resume` or a `rollback`.
+    pub(super) is_continued: bool,
     pub end: Option<RunEnd>,
     pub(super) headway: Headway,
     /// Set if a diagnosis after its failure shows that it can't finish.
@@ -269,7 +271,10 @@ impl Tracker {
                 self.locked.retain(|host| !hosts.contains(host));
                 self.has_unlocked = true;
             }
-            Event::Continued { .. } => self.reached.clear(),
+            Event::Continued { .. } => {
+                self.reached.clear();
+                self.is_continued = true;
+            }
             Event::Confirmed { .. }
             | Event::MembersInspected { .. }
             | Event::KeysWritten { .. }
