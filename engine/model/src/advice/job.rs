@@ -123,7 +123,7 @@ impl Job {
                 ("start_schedulers", list(&control_plane.schedulers)),
                 ("only", list(only)),
                 ("chown", chown.then(|| "true".to_owned())),
-                ("enable", enable.then(|| "true".to_owned())),
+                ("start_etcd_at_boot", enable.then(|| "true".to_owned())),
                 ("patience", patience_s.map(|seconds| format!("{seconds}s"))),
             ],
             Self::Replace { member, also } => {
