@@ -137,6 +137,7 @@ impl Supervision<'_> {
         #[cfg(test)]
         let journal = crate::cluster::tests::process::JournalOnDisk::new(journal, context);
         let journal = Box::new(journal);
+        let is_new = matches!(work, Work::Start { .. });
         let finished = match work {
             Work::Start { plan, digest, connections, initiator } => {
                 options.initiator = initiator;
@@ -162,7 +163,7 @@ impl Supervision<'_> {
         }
         let end = match finished {
             // No host keeps this run's journal, so the executor can't even record its end.
-            Err(RunError::Journal(error)) if has_begun == Some(true) => {
+            Err(RunError::Journal(error)) if !is_new || has_begun == Some(true) => {
                 let end = RunEnd::Failed { reason: StopReason::Failure(error.with_cure()) };
                 ui.event(self.world.now_ms(), &Event::RunEnded { end: end.clone() });
                 Ok(end)
