@@ -75,9 +75,9 @@ fn inventory_text(has_spare: bool) -> String {
     )
 }
 
-fn other_run(hosts: &str, line: &str) -> Work {
+fn one_step(name: &str, hosts: &str, line: &str) -> Work {
     let step = format!("step \"Other\" on {hosts} {{ {line} }}");
-    Work::Own(format!("runbook other {{\nabout \"Other.\"\nedition 1\n{step}\n}}\n"))
+    Work::Own(format!("runbook {name} {{\nabout \"Other.\"\nedition 1\n{step}\n}}\n"))
 }
 
 impl Site {
@@ -186,8 +186,13 @@ impl Site {
 
     pub fn run(&self, typed: &Typed) -> Shown {
         if typed.subcommand == "exec" {
-            let hosts = "group(etcd) union group(web) on unreachable skip";
-            return self.exec(&other_run(hosts, "directory \"/srv/y\""), &[]);
+            let exec = |name, hosts, line| {
+                self.exec(&one_step(name, &format!("{hosts} on unreachable skip"), line), &[])
+            };
+            let shown = exec("other", "group(etcd) union group(web)", "directory \"/srv/y\"");
+            // A runbook without members locks under its own name, so only that runbook meets the lock.
+            let is_done = matches!(shown.end, Some(RunEnd::Done { .. }));
+            return if is_done { exec("own", "group(web)", "directory \"/srv/z\"") } else { shown };
         }
         if typed.subcommand == "status" {
             return Shown { run: None, end: None, result: self.status() };
@@ -272,7 +277,7 @@ impl Site {
             }
         };
         let inventory = fs::read_to_string(&self.inventory).unwrap();
-        let other_run = |line| other_run("first(group(etcd))", line);
+        let other_run = |line| one_step("other", "first(group(etcd))", line);
         match change {
             Change::HostIsOff(host) => self.edit(|model| model.power_off(&HostName::new(host))),
             Change::HostDies(host) => {
@@ -310,8 +315,12 @@ impl Site {
             Change::Backup => {
                 return Some(self.exec(&Work::Shipped("backup", &["to=DIR/b.db"]), &[]));
             }
-            Change::ReadingRun => return Some(self.exec(&other_run("print \"Hello\""), &[])),
-            Change::ChangingRun => return Some(self.exec(&other_run("directory \"/srv/x\""), &[])),
+            Change::ReadingRun => {
+                return Some(self.exec(&other_run("print \"Hello\""), &[]));
+            }
+            Change::ChangingRun => {
+                return Some(self.exec(&other_run("directory \"/srv/x\""), &[]));
+            }
         }
         None
     }
