@@ -126,7 +126,7 @@ pub(crate) fn rebuild(view: &View, out: &mut Remedies) {
     explain_other_runbook(sources.first(), members.first(), view, out);
 }
 
-/// A run has moved the members' data away, and was then given up. It may have been meant to get rid of
+/// A run has moved the members' data away, and has then stopped. It may have been meant to get rid of
 /// that data, so a person decides, unless `other` has all of it. Returns whether there is such a choice.
 fn offer_stranded_data(other: Option<&DataCopy<'_>>, view: &View, out: &mut Remedies) -> bool {
     let Some((host, dir)) = view.specs.keys().find_map(|h| Some((h, view.stranded_dir(h)?))) else {
@@ -139,7 +139,7 @@ fn offer_stranded_data(other: Option<&DataCopy<'_>>, view: &View, out: &mut Reme
     let job = Job::Restore { snapshot: Some(format!("{host}:{dir}")), without: Vec::new() };
     let mut back = Remedy::new(job, "returns to the data that the stopped run has moved away");
     back.may_override.extend([(ATTESTED_DEAD, risk_of_attesting(view)), CLOCK_SKEW, WITHOUT_BUMP]);
-    out.choices.extend([vec![back], Vec::from_iter(other.clone())]);
+    out.choices.extend([vec![back], other.iter().cloned().collect()]);
     out.with_discard = other;
     out.task = Some(DECIDE.to_owned());
     true
