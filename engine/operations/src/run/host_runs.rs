@@ -56,7 +56,7 @@ impl InventoryHosts {
     }
 
     /// The hosts that may know a run, and what they know. A runbook can also work on hosts that
-    /// aren't members, so those are asked if no member has heard of the run.
+    /// aren't members, so those are asked if no member that responds has heard of the run.
     pub async fn of_run(
         run: &str,
         request: &RunHosts,
@@ -65,7 +65,7 @@ impl InventoryHosts {
         let members = Self::new(request, context)?;
         let survey = members.survey(run).await;
         let knows = |kept: &KeptRun| kept.lock.is_some() || !kept.journals.is_empty();
-        if survey.errors().next().is_some() || survey.answers().any(|(_, kept)| knows(kept)) {
+        if survey.answers().any(|(_, kept)| knows(kept)) {
             return Ok((members, survey));
         }
         let inventory = inventories::read(&request.inventory_or_default(), context)?;

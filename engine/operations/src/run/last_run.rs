@@ -53,7 +53,7 @@ pub async fn resolve_run(
 /// cluster. Otherwise the last one besides backups, if it can be resumed. A control node may back up
 /// many clusters on a schedule, so the cluster is that of the last other run.
 fn unfinished_among(ids: Vec<String>, runs: &RunsDir) -> Option<String> {
-    let mut cluster = None;
+    let mut subject: Option<Subject> = None;
     let mut resumable = None;
     for id in ids.into_iter().rev() {
         let state = RunState::fold(&runs.read_intact_part(&id).unwrap_or_default());
@@ -62,25 +62,51 @@ fn unfinished_among(ids: Vec<String>, runs: &RunsDir) -> Option<String> {
             resumable.get_or_insert(id);
             continue;
         };
-        if plan.is_backup() || cluster.as_ref().is_some_and(|name| *name != plan.cluster) {
+        let own = Subject::from_run(plan, &state);
+        if plan.is_backup() || subject.as_ref().is_some_and(|later| !later.includes(&own)) {
             continue;
         }
         if check_resume(plan, &state).is_ok() {
             if state.ended.is_none() || state.touched_anything() {
                 return Some(id);
             }
-            if cluster.is_none() {
+            if subject.is_none() {
                 resumable.get_or_insert(id);
             }
         }
         if state.has_changed_cluster() {
             break;
         }
-        if !plan.is_rehearsal() {
-            cluster = Some(plan.cluster.clone());
+        let has_cluster = subject.as_ref().is_some_and(|later| later.has_cluster);
+        if !plan.is_rehearsal() && !has_cluster {
+            subject = Some(own);
         }
     }
     resumable
+}
+
+/// What a run has worked on.
+struct Subject {
+    cluster: String,
+    /// A runbook that works on no member locks under its own name.
+    has_cluster: bool,
+    inventory: Option<Vec<String>>,
+}
+
+impl Subject {
+    fn from_run(plan: &Plan, state: &RunState) -> Self {
+        Self {
+            cluster: plan.cluster.clone(),
+            has_cluster: plan.cluster != plan.runbook,
+            inventory: state.connections.as_deref().map(|recorded| recorded.inventory.clone()),
+        }
+    }
+
+    /// A run without members, such as one on the clients' hosts, belongs with its inventory's runs.
+    fn includes(&self, other: &Self) -> bool {
+        let lacks_cluster = !self.has_cluster || !other.has_cluster;
+        self.cluster == other.cluster || (lacks_cluster && self.inventory == other.inventory)
+    }
 }
 
 fn names_a_cluster(request: &RunHosts, context: &Context) -> Result<bool, Failure> {

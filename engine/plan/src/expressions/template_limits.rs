@@ -14,7 +14,7 @@ use runbook_text::template::{MAX_VALUE_DEPTH, TOO_DEEP};
 
 const TEST: &str = "within_limits";
 /// The parts of one value, each counted as often as the value contains it.
-const MAX_PARTS: usize = 4_000_000;
+const MAX_PARTS: usize = 1_000_000;
 /// The same for all values that a template assigns. A loop that extends a list counts it each time.
 const MAX_ALL_PARTS: usize = 100_000_000;
 pub(crate) const TOO_LARGE: &str = "its values are too large";

@@ -66,7 +66,8 @@ fn check(seeds: impl IntoIterator<Item = u64>) -> BTreeMap<Ending, usize> {
 #[runbook_test::needs(time)]
 #[test]
 fn following_the_screen_ends_a_stopped_run() {
-    let endings = check(0..150);
+    // These draws have failed before.
+    let endings = check((0..150).chain([1077, 1468, 2152, 3637, 4856]));
 
     // A law that no draw reaches would hold, too.
     for ending in [Ending::Done, Ending::RolledBack, Ending::Unlocked] {
