@@ -266,6 +266,43 @@ fn a_saved_plan_that_only_writes_keys_runs_once_and_only_on_the_keys_that_it_saw
 
 #[runbook_test::needs(server)]
 #[test]
+fn a_private_file_only_reaches_its_key() {
+    let cluster = LocalCluster::new(1, 1);
+    let sandbox = &cluster.sandbox;
+    let write_private = |text: &[u8]| {
+        sandbox.write("private", text);
+        let mode = std::os::unix::fs::PermissionsExt::from_mode(0o600);
+        fs::set_permissions(sandbox.path().join("private"), mode).unwrap();
+    };
+    write_private(b"hush-1");
+    let lines = format!("{FAIL}\nstep \"Put\" on members {{ put-key \"/key\" from \"private\" }}");
+    write(sandbox, &lines);
+    let plan = ["plan", "own.etcdrb", "-i", "1.inv", "--format", "markdown", "-o", "a.plan"];
+    assert!(!cluster.succeeds(&plan).stdout.contains("hush"));
+    assert_says(&sandbox.runbook(&["exec", "a.plan", "--yes", "-v"]), 2, "absent -> secret value");
+
+    sandbox.write("go", b"");
+    write_private(b"hush-2");
+    sandbox.runbook(&["resume", "last"]).assert_stderr(10, &["isn't the file"]);
+    write_private(b"hush-1");
+    cluster.succeeds(&["resume", "last"]);
+    assert_eq!(cluster.etcdctl(&["get", "/key", "--print-value-only"]), "hush-1\n");
+    let stored =
+        sandbox.tree_where(|path| !path.contains("/e1/data/") && !path.ends_with("private"));
+    for (path, content) in stored {
+        assert!(!String::from_utf8_lossy(&content).contains("hush"), "{path}");
+    }
+
+    // A copy that leaves nothing out has every secret.
+    let backup = ["exec", "backup", "-i", "1.inv", "-e", "to=copy.db", "-e", "without_prefix=key"];
+    assert_says(&sandbox.runbook(&backup), 2, "no key starts with `key`");
+    let twice = [&backup[..], &["-e", "without_prefix=/key"]].concat();
+    assert_says(&sandbox.runbook(&twice), 10, "sets `without_prefix` twice");
+    assert!(!sandbox.path().join("copy.db").exists());
+}
+
+#[runbook_test::needs(server)]
+#[test]
 fn only_a_backup_undoes_a_put_after_a_compaction() {
     let cluster = LocalCluster::new(1, 1);
     let roll_back_after_compaction = |lines: &str| {
@@ -403,7 +440,7 @@ fn a_saved_plan_restores_the_copy_of_another_cluster_that_it_was_made_with() {
     assert_says(&exec(&staging, &lines, &[]), 3, "restore-over-live");
     assert!(!copy.exists());
     let plan = "plan own.etcdrb -i 1.inv -o p.plan --override restore-over-live --override other-cluster --reason test";
-    assert_says(&staging.succeeds(&Vec::from_iter(plan.split(' '))), 0, "leaves out 1 key");
+    staging.succeeds(&Vec::from_iter(plan.split(' ')));
     production.etcdctl(&["put", "/app", "2"]);
     staging.succeeds(&["exec", "p.plan", "--yes"]);
     assert_eq!(staging.etcdctl(&["get", "/", "--prefix"]), "/app\n1\n");

@@ -109,9 +109,13 @@ fn reaches_the_member_with_tls_and_a_password() {
     write_runbook(sandbox, lines, "");
     sandbox.write("password", PASSWORD.as_bytes());
     cluster.write_inventory("login.inv", &[1], "etcd_username=root\netcd_password_file=password\n");
+    // With a mask in it, the output would be another value.
+    let refused = run("login.inv");
+    refused.assert_stderr(10, &["printed the etcd user's password"]);
+    write_runbook(sandbox, &lines.replace("; printenv ETCDCTL_PASSWORD || true", ""), "");
     let output = run("login.inv");
-    let said = output.stdout + &output.stderr;
-    assert!(output.code == 0 && said.contains("ready is yes, was ********"), "{said}");
+    let said = output.stdout + &output.stderr + &refused.stdout + &refused.stderr;
+    assert!(output.code == 0 && said.contains("ready is yes"), "{said}");
     assert!(!said.contains("ecret 7319"), "{said}");
     let files =
         sandbox.tree_where(|path| !path.ends_with("/password") && !path.contains("/e1/data"));

@@ -1,11 +1,7 @@
 //! The modes and owners that `template` and `upload` give a file if the runbook names none.
 
 use std::fs;
-use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
-use std::process::Command;
-
-use flate2::write::GzEncoder;
 
 use crate::support::Fixture;
 
@@ -42,31 +38,23 @@ fn a_replaced_file_keeps_its_mode_unless_the_runbook_names_one() {
 }
 
 #[test]
-fn a_new_file_is_only_public_if_its_content_may_be() {
-    let uploads = ["note", "key", "etcd.db", "etcd.db.gz", "der", "p12", "crt"];
-    let templates = ["note.j2", "key.j2"];
-    let upload = |name| format!("upload \"{{dir}}/{name}\" to \"{{dir}}/out/{name}\"\n");
-    let template = |name| format!("template \"{name}\" to \"{{dir}}/out/{name}\"\n");
+fn a_new_file_is_no_more_public_than_its_source() {
+    let uploads = [("note", 0o644), ("script", 0o755), ("bucket.env", 0o600), ("shared", 0o640)];
+    let templates = [("note.j2", 0o644), ("private.j2", 0o600), ("key.j2", 0o644)];
+    let upload = |(name, _)| format!("upload \"{{dir}}/{name}\" to \"{{dir}}/out/{name}\"\n");
+    let template = |(name, _)| format!("template \"{name}\" to \"{{dir}}/out/{name}\"\n");
     let fixture = with_step(&(uploads.map(upload).concat() + &templates.map(template).concat()));
 
-    let sandbox = &fixture.sandbox;
-    let mut packed = GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    packed.write_all(&sandbox.write_snapshot("etcd.db")).unwrap();
-    sandbox.write("etcd.db.gz", &packed.finish().unwrap());
-    let script = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=a -keyout pem -out pem.crt
-        openssl pkey -in pem -outform DER -out der
-        openssl pkcs12 -export -inkey pem -in pem.crt -passout pass: -out p12
-        openssl x509 -in pem.crt -outform DER -out crt";
-    let mut shell = Command::new("sh");
-    shell.args(["-ec", script]).current_dir(sandbox.path());
-    assert!(shell.output().unwrap().status.success());
-    sandbox.write("note", b"hello\n");
-    sandbox.write("key", KEY);
-    sandbox.write("templates/note.j2", b"hello\n");
-    sandbox.write("templates/key.j2", KEY);
+    let in_folder = templates.map(|(name, mode)| (format!("templates/{name}"), mode));
+    let sources = uploads.map(|(name, mode)| (name.to_owned(), mode));
+    for (name, mode) in sources.into_iter().chain(in_folder) {
+        fixture.sandbox.write(&name, if name.ends_with("key.j2") { KEY } else { b"hello\n" });
+        let path = fixture.sandbox.path().join(name);
+        fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+    }
 
     fixture.own("exec", &["--yes"]).assert_stderr(0, &[]);
-    let written = |name| mode(&fixture, &format!("out/{name}"));
-    assert_eq!(uploads.map(written), [0o644, 0o600, 0o600, 0o600, 0o600, 0o600, 0o644]);
-    assert_eq!(templates.map(written), [0o644, 0o600]);
+    let written = |(name, _)| mode(&fixture, &format!("out/{name}"));
+    assert_eq!(uploads.map(written), [0o644, 0o644, 0o600, 0o600]);
+    assert_eq!(templates.map(written), [0o644, 0o600, 0o600]);
 }

@@ -374,6 +374,15 @@ fn a_misspelled_name_does_not_turn_encryption_off() {
 
     set(&cluster, "backup_recipients=");
     ends_with(0, &cluster, "exec backup --yes");
+
+    // Nor does one turn off the check of signatures, or drop a setting.
+    set(&cluster, "etcd_quota_byte=1");
+    ends_with(0, &cluster, "exec backup --yes");
+    let text = ends_with(10, &cluster, "exec configure --yes");
+    assert!(text.contains("sets `etcd_quota_byte`"), "{text}");
+    set(&cluster, "backup_signer=signers");
+    let text = ends_with(10, &cluster, "backups verify latest");
+    assert!(text.contains("no signature would be checked"), "{text}");
 }
 
 #[runbook_test::needs(server)]

@@ -24,7 +24,7 @@ RUNBOOK = os.environ.get("RUNBOOK", str(TOP / os.environ.get("CARGO_TARGET_DIR",
 PROBES = "runbook/probe"
 DATA = "/var/lib/etcd"
 # What `rotate-ca --yes` asks for when it pauses.
-NEW_CA = "give the new `ca.crt`"
+NEW_CA = "the CA is new, so"
 
 # Cloud clients without credentials must not ask a real metadata address.
 os.environ.update(line.split("=", 1) for line in (TOP / "tests/support/no-metadata.env").read_text().splitlines())
@@ -147,11 +147,14 @@ class Lab:
             r.all = re.sub(r"\n +", " ", r.all)
         return r
 
-    def past_new_ca(self, r):
+    def past_new_ca(self, r, is_second=False):
         """Resumes a run that has paused for clients to get a new CA. The lab's clients read it from `pki_dir`."""
         if r.returncode != 3 or NEW_CA not in r.stdout + r.stderr:
             return r
         rest = self.inside(RUNBOOK, "resume", "last", "--yes", "--format", "plain", stdin=subprocess.DEVNULL)
+        # It pauses once more before it drops the old CA.
+        if not is_second:
+            rest = self.past_new_ca(rest, is_second=True)
         rest.stdout, rest.stderr = r.stdout + rest.stdout, r.stderr + rest.stderr
         return rest
 

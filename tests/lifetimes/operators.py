@@ -18,7 +18,7 @@ PRINTED = re.compile(
 )
 FINISHED_STEP = re.compile(r"^ *\d+\. .*(?:done|unchanged)", re.MULTILINE)
 PLACEHOLDER = re.compile(r"@(backup|run|printed|unfinished)(\d*)")
-NEW_CA = "give the new `ca.crt`"
+NEW_CA = "the CA is new, so"
 # Seconds without output until an operator kills a run. That is one more interruption, not a failure.
 SILENCE = 40
 

@@ -38,7 +38,7 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
     },
     ImpliedGuardEntry {
         name: "endpoints-kept",
-        doc: "every API server whose own host stays keeps a member in its `--etcd-servers`",
+        doc: "every API server whose own host stays still reaches a member at its `--etcd-servers`",
         override_name: Some("brief-outage"),
     },
     ImpliedGuardEntry {
@@ -120,6 +120,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         name: "snapshot-uncorrupted",
         doc: "the snapshot has no CORRUPT alarm",
         override_name: Some("corrupt-snapshot"),
+    },
+    ImpliedGuardEntry {
+        name: "secrets-readable",
+        doc: "every API server has the keys that the restored Secrets are encrypted with; without the backup's encryption configuration, the override is `discard-data`",
+        override_name: Some("replace-files"),
     },
     ImpliedGuardEntry {
         name: "snapshot-within-quota",

@@ -44,8 +44,8 @@ pub static OVERRIDES: &[OverrideEntry] = &[
         name: "brief-outage",
         guards: &["quorum-safe", "endpoints-kept"],
         advice: "Use it if the cluster can't spare a member, and a pause is acceptable. Reads and \
-                 writes fail while each member is worked on. An API server that loses its last \
-                 member fails until you change its `--etcd-servers`.",
+                 writes fail while each member is worked on. An API server that reaches no \
+                 member afterward fails until you change its `--etcd-servers`.",
     },
     OverrideEntry {
         name: "clock-skew",
@@ -61,7 +61,13 @@ pub static OVERRIDES: &[OverrideEntry] = &[
     },
     OverrideEntry {
         name: "discard-data",
-        guards: &["data-kept", "no-backups", "authentication-kept", "v2-keys-kept"],
+        guards: &[
+            "data-kept",
+            "no-backups",
+            "authentication-kept",
+            "v2-keys-kept",
+            "secrets-readable",
+        ],
         advice: "Use it if you accept the loss that the refusal describes. The cluster may then \
                  lack writes that it had acknowledged to clients, or require no login.",
     },
@@ -91,7 +97,7 @@ pub static OVERRIDES: &[OverrideEntry] = &[
     },
     OverrideEntry {
         name: "replace-files",
-        guards: &["foreign-files-kept"],
+        guards: &["foreign-files-kept", "secrets-readable"],
         advice: "Use it if runbook should take over the files that the refusal lists, which a \
                  person or another tool wrote. Their settings no longer apply, but a copy of \
                  each file is kept.",

@@ -46,6 +46,8 @@ pub enum BackupError {
     UnreadSetting { setting: &'static str, risk: String, vault: String },
     #[error("the backup wouldn't be encrypted: `{0}` is set, but `backup_recipients` isn't")]
     MisspelledRecipients(String),
+    #[error("no signature would be checked: `{0}` is set, but `backup_signers` isn't")]
+    MisspelledSigners(String),
     #[error("the last backup is {protection}, but this one wouldn't be: `{setting}` isn't set")]
     LessProtection { setting: &'static str, protection: &'static str },
     #[error("line {line} of `{}` is neither `[profile]` nor `name = value`", path.display())]
@@ -253,6 +255,7 @@ impl BackupError {
                 "if only one machine saves this cluster's backups, set `backup_conditional_writes=false` in the inventory"
             }
             Self::UnreadSetting { .. } => Unread::HELP,
+            Self::MisspelledSigners(_) => "correct the name",
             Self::MisspelledRecipients(_) => {
                 "correct the name. If it is another tool's variable, set `backup_recipients` to an empty value"
             }

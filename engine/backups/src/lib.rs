@@ -41,7 +41,6 @@ pub use chain::ManifestLink;
 pub use checkout::{in_any_checkout, is_same_inventory};
 pub use choice::Chosen;
 pub use cluster::Cluster;
-pub use content::may_be_snapshot;
 pub use database::{
     describe_database, describe_file, describe_member, leases_in_file, members_on_disk, search_file,
 };

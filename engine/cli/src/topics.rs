@@ -100,7 +100,10 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "Directory for the WAL, such as one on a faster disk. It can't be a mount point, and etcd must be allowed to write to the directory above. Default: in the data directory.",
     ),
     ("etcd_config", "Environment file that the unit reads. Default: `/etc/etcd/etcd.conf`."),
-    ("etcd_pki_dir", "Directory of the certificates on the host. Default: `/etc/etcd/pki`."),
+    (
+        "etcd_pki_dir",
+        "Directory of the certificates on the host. A new cluster with another `etcd_unit` gets `/etc/etcd/UNIT-pki`. Default: `/etc/etcd/pki`.",
+    ),
     (
         "etcd_client_cert",
         "A client certificate on the host, which the control node uses if it has none in `pki_dir`. For pods, also `secret:NAME/KEY`.",
@@ -135,7 +138,7 @@ const INVENTORY_VARIABLES: &[Entry] = &[
     ),
     (
         "etcd_version",
-        "Version to install from a `package`, or among several archives. Members and hosts that join them keep the cluster's version.",
+        "Version to install from a `package`, or among several archives. Members and hosts that join them keep the cluster's version. If you pass it with `-e`, a run that can't give them that version is refused.",
     ),
     (
         "etcd_service_manager",

@@ -186,6 +186,10 @@ const OPEN_ACCESS: Override = (
     "authentication is off afterwards, and any writes that only other copies have are lost",
 );
 
+const OLD_SECRETS_KEY: Override =
+    ("replace-files", "the API servers get the backup's encryption configuration back");
+const LOST_SECRETS: Override =
+    (DISCARD.0, "the API servers lack the key of the restored Secrets, and can't read them");
 const V2_KEYS: Override =
     (DISCARD.0, "the keys of the v2 API are lost, and any writes that only other copies have");
 
@@ -246,7 +250,12 @@ impl Remedy {
         let guards = plan.requires.iter();
         for guard in guards.filter(|guard| guard.is_open()) {
             let mut known = self.may_override.iter();
-            let found = known.find(|(name, _)| guard.override_name.as_deref() == Some(name));
+            let found = match &guard.guard {
+                Guard::Harmless { harm: Harm::UnreadableSecrets { can_replace, .. } } => {
+                    Some(if *can_replace { &OLD_SECRETS_KEY } else { &LOST_SECRETS })
+                }
+                _ => known.find(|(name, _)| guard.override_name.as_deref() == Some(name)),
+            };
             match found {
                 Some(found) if needed.contains(found) => {}
                 Some(found) => needed.push(*found),

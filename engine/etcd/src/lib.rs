@@ -42,7 +42,8 @@ pub use image_tool::ImageRoots;
 pub use next_start::{CONFIG_FILE, NextStart, PodCommand};
 pub use settings::{Setting, Settings, absolute_path, flag_of, variable_of};
 pub use settings_file::{
-    Format, PodContainer, SettingsError, SettingsFile, StaticPod, check_value,
-    encryption_providers, image_version, image_with_version, pod_containers, value_text,
+    EncryptionKey, Format, PodContainer, SettingsError, SettingsFile, StaticPod, check_value,
+    encryption_keys, encryption_providers, image_version, image_with_version, pod_containers,
+    value_text,
 };
 pub use wrapper::Wrapper;

@@ -50,7 +50,7 @@ pub use hooks::HookFile;
 pub use inventory::{Defaults, Disagreement, Inventory};
 pub use jinja::{NOT_A_BOOLEAN, add_ansible_to};
 pub use load::{InventorySpec, load, load_in};
-pub use member::{BackupSettings, VARIABLES};
+pub use member::{BackupSettings, Misspelling, VARIABLES};
 pub use pattern::{PatternError, matches_glob};
 pub use problem::{Errors, InputText, Location, Problem};
 pub use problem_kind::{ProblemKind, RangeError};

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use runbook_model::cluster::MemberQuery;
 use runbook_model::guard::MEMBER_TIMEOUT_MS;
+use runbook_model::old_voters::{outsiders, possible_originals};
 use runbook_model::view::View;
 use runbook_model::vitals::RaftRead;
-use runbook_model::witnesses::{FurtherAnswers, outsiders_to_ask};
+use runbook_model::witnesses::{FurtherAnswers, at_peer_url, ways_to};
 use tokio::task::JoinSet;
 
 use crate::world::Observe;
@@ -21,11 +22,14 @@ pub(crate) async fn further_answers<W: Observe + ?Sized>(
     }
 
     let query = MemberQuery { timeout_ms: MEMBER_TIMEOUT_MS, ..MemberQuery::default() };
-    let mut outsiders = JoinSet::new();
-    for (voter, spec) in outsiders_to_ask(view) {
-        let world = world.clone();
-        outsiders.spawn(async move { Some((voter, world.outsider(&spec, query).await?)) });
-    }
+    let [outsiders, originals] = [outsiders(view), possible_originals(view)].map(|voters| {
+        let mut tasks = JoinSet::new();
+        for (voter, spec) in ways_to(voters, view) {
+            let world = world.clone();
+            tasks.spawn(async move { Some((voter, world.outsider(&spec, query).await?)) });
+        }
+        tasks
+    });
 
     for (host, spec) in &view.specs {
         let status = view.cluster.status(host);
@@ -41,5 +45,17 @@ pub(crate) async fn further_answers<W: Observe + ?Sized>(
     }
 
     answers.outsiders = outsiders.join_all().await.into_iter().flatten().collect();
+    answers.originals = originals.join_all().await.into_iter().flatten().collect();
+
+    // A member that only serves clients on its own host still has to answer its peers.
+    let mut unasked = possible_originals(view);
+    unasked.retain(|voter| view.accepts_peers(voter) && answers.original_of(voter).is_none());
+    for (voter, spec) in ways_to(unasked, view) {
+        if let Some(spec) = at_peer_url(spec, &voter)
+            && world.answers_peers(&spec).await
+        {
+            answers.heard_as_peers.push(voter);
+        }
+    }
     answers
 }

@@ -47,6 +47,11 @@ pub trait Observe: Send + Sync + 'static {
         None
     }
 
+    /// Whether etcd itself answers at a peer URL, which `spec` has as its client URL.
+    async fn answers_peers(&self, _spec: &MemberSpec) -> bool {
+        false
+    }
+
     /// Compares the member list with Raft's configuration. Simulated members have the votes that
     /// their list shows.
     async fn votes(&self, _: &ClusterView, _: VoteReading) -> Votes {

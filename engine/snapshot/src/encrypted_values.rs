@@ -1,7 +1,7 @@
 //! Notices values that Kubernetes' API server has encrypted, because a snapshot is useless without
 //! their key.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use crate::fingerprint::{Fingerprint, IdentityHasher};
 use crate::key_value::KeyValue;
@@ -9,7 +9,8 @@ use crate::key_value::KeyValue;
 /// What a record says about encryption at rest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EncryptionMark {
-    FileKey,
+    /// With its [`key_id`].
+    FileKey(u32),
     KmsKey,
     /// k3s and RKE2 keep their encryption configuration in etcd, under the server's token.
     StoredConfiguration,
@@ -20,18 +21,28 @@ impl EncryptionMark {
     pub(crate) fn from_record(record: &KeyValue<'_>) -> Option<Self> {
         match record.value.strip_prefix(b"k8s:enc:") {
             Some(rest) if rest.starts_with(b"kms:") => Some(Self::KmsKey),
-            Some(_) => Some(Self::FileKey),
+            Some(rest) => {
+                // PROVIDER:VERSION:NAME:
+                let mut parts = rest.splitn(4, |byte| *byte == b':');
+                let provider = parts.next().unwrap_or_default();
+                Some(Self::FileKey(key_id(provider, parts.nth(1).unwrap_or_default())))
+            }
             None if record.key.starts_with(b"/bootstrap/") => Some(Self::StoredConfiguration),
             None => None,
         }
     }
 }
 
+/// Stands for a key in an encryption configuration, so that a record needs no copy of its name.
+pub fn key_id(provider: &[u8], name: &[u8]) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c(provider), name)
+}
+
 /// Which keys the current values need, apart from the snapshot itself.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EncryptedValues {
-    /// A key in the API server's encryption configuration.
-    pub need_file_key: bool,
+    /// The [`key_id`] of those in the API server's encryption configuration.
+    pub file_keys: BTreeSet<u32>,
     /// A key in a KMS.
     pub need_kms_key: bool,
 }
@@ -52,11 +63,17 @@ impl EncryptionMarks {
 
     pub(crate) fn summary(&self) -> EncryptedValues {
         let has = |wanted| self.0.values().any(|mark| *mark == wanted);
-        EncryptedValues {
-            need_file_key: has(EncryptionMark::FileKey)
-                && !has(EncryptionMark::StoredConfiguration),
+        let mut found = EncryptedValues {
+            file_keys: BTreeSet::new(),
             need_kms_key: has(EncryptionMark::KmsKey),
+        };
+        if !has(EncryptionMark::StoredConfiguration) {
+            found.file_keys.extend(self.0.values().filter_map(|mark| match mark {
+                EncryptionMark::FileKey(id) => Some(*id),
+                EncryptionMark::KmsKey | EncryptionMark::StoredConfiguration => None,
+            }));
         }
+        found
     }
 }
 
@@ -76,7 +93,7 @@ mod tests {
             marks.add(seed.fingerprint(record.key), mark);
         }
         let found = marks.summary();
-        (found.need_file_key, found.need_kms_key)
+        (found.file_keys.contains(&key_id(b"aescbc", b"first")), found.need_kms_key)
     }
 
     #[test]

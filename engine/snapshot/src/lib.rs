@@ -89,7 +89,7 @@ pub use cut::{Cut, CutError, LEASE_TTL_S, cut};
 pub use damage::{Damage, DamagePlace, DamageSeverity, LocatedDamage};
 pub use defragment::defragmented_from;
 pub use digest::StreamDigest;
-pub use encrypted_values::EncryptedValues;
+pub use encrypted_values::{EncryptedValues, key_id};
 pub use hash_kv::{HashKvError, SnapshotHashKv, hash_kv, hash_kv_source};
 pub use history::{HistoryError, KeyEvent, KeyHistory, KeyVersion};
 pub use image::{DatabaseHead, declared_size};

@@ -81,6 +81,22 @@ pub fn ignore_in_git(dir: &Path, patterns: &[&str]) -> io::Result<()> {
     replace(&path, text.as_bytes(), 0o644)
 }
 
+/// Adds these files of a directory to its `.gitignore`, whoever wrote that.
+///
+/// # Errors
+/// The file can't be read or written.
+pub fn add_to_gitignore(dir: &Path, names: &[&str]) -> io::Result<()> {
+    let path = dir.join(".gitignore");
+    let old = if path.exists() { std::fs::read_to_string(&path)? } else { String::new() };
+    let lines = names.iter().filter(|name| dir.join(name).exists()).map(|name| format!("/{name}"));
+    let new: Vec<_> = lines.filter(|line| old.lines().all(|known| known != line)).collect();
+    if new.is_empty() {
+        return Ok(());
+    }
+    let text: Vec<_> = old.lines().chain(new.iter().map(String::as_str)).collect();
+    replace(&path, format!("{}\n", text.join("\n")).as_bytes(), 0o644)
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test that can't write fails")]
@@ -89,6 +105,18 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::{StagedFile, replace};
+
+    #[test]
+    fn adds_a_secret_to_any_gitignore_once() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(".gitignore"), "*.key").unwrap();
+        fs::write(dir.path().join("keys.yaml"), "").unwrap();
+        for _ in 0..2 {
+            super::add_to_gitignore(dir.path(), &["keys.yaml", "absent"]).unwrap();
+        }
+        let text = fs::read_to_string(dir.path().join(".gitignore")).unwrap();
+        assert_eq!(text, "*.key\n/keys.yaml\n");
+    }
 
     #[test]
     fn replaces_files_atomically() {

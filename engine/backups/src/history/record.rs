@@ -44,6 +44,10 @@ pub struct BackupNotes {
     pub unbroken_since: Option<i64>,
     /// Earlier backups whose keys the cluster has lost without a restore.
     pub lost: BTreeSet<String>,
+    /// The member's settings for automatic compaction, by flag. None if they couldn't be read, and in
+    /// version 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compaction: Option<std::collections::BTreeMap<String, String>>,
 }
 
 /// The backup that a new one follows.

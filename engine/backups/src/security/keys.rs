@@ -50,6 +50,8 @@ pub struct BackupKeys {
     pub may_drop_signature: bool,
     /// For each setting that isn't set: a variable that seems to be meant as it.
     pub misspelled: BTreeMap<&'static str, String>,
+    /// The same for `backup_signers`.
+    pub misspelled_signers: Option<String>,
     /// The store of this control node's last backup of the cluster, if that was encrypted.
     pub last_encrypted_store: Option<PathBuf>,
     pub memory: Memory,

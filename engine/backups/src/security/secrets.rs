@@ -98,9 +98,9 @@ impl SecretKindsRecord {
 }
 
 /// Where the keys of a snapshot's encrypted values are.
-pub const fn key_places(database: &Database) -> KeyPlaces {
+pub fn key_places(database: &Database) -> KeyPlaces {
     KeyPlaces {
-        in_file: database.encrypted_values.need_file_key,
+        in_file: !database.encrypted_values.file_keys.is_empty(),
         in_kms: database.encrypted_values.need_kms_key,
     }
 }

@@ -35,6 +35,9 @@ struct Signer {
 impl Signers {
     /// None if signatures aren't required.
     pub(crate) fn load(keys: &BackupKeys) -> Result<Option<Self>, BackupError> {
+        if let Some(name) = &keys.misspelled_signers {
+            return Err(BackupError::MisspelledSigners(name.clone()));
+        }
         let Some(path) = &keys.signers else {
             return Ok(None);
         };

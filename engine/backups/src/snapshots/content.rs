@@ -177,15 +177,6 @@ pub(crate) fn read_head(stream: impl Read) -> io::Result<Vec<u8>> {
     Ok(head)
 }
 
-/// Whether a file is a database, even a compressed one, or can't be looked into.
-pub fn may_be_snapshot(path: &Path) -> bool {
-    let Ok(file) = std::fs::File::open(path) else {
-        return true;
-    };
-    let content = Content::decode(file, path, &BackupKeys::default());
-    content.map_or(true, |content| content.kind == Kind::Database)
-}
-
 /// A stream that is neither compressed nor encrypted.
 pub(crate) struct Content<'a> {
     pub kind: Kind,

@@ -253,9 +253,10 @@ fn locate(path: &Path, keys: &BackupKeys) -> Result<(PathBuf, Option<Backup>), B
         Some(of_run) => of_run.find_readable(keys)?.path,
         None => path.to_owned(),
     };
-    let signed = match keys.signers {
-        Some(_) => Backup::of_file(&path, keys)?,
-        None => None,
+    let signed = if keys.signers.is_some() || keys.misspelled_signers.is_some() {
+        Backup::of_file(&path, keys)?
+    } else {
+        None
     };
     Ok((path, signed))
 }

@@ -72,6 +72,7 @@ impl VariableArgs {
     pub fn options(&self) -> VariableOptions {
         VariableOptions {
             extra: self.extra.clone(),
+            typed: self.extra.clone(),
             vault_password_file: self.vault_password_file.clone(),
             vault_id: self.vault_id.clone(),
             playbook_dir: self.playbook_dir.clone(),

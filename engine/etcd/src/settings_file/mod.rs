@@ -26,7 +26,7 @@ use self::written::{Addition, Kind, Problem, Written};
 use crate::Settings;
 
 pub use containers::{PodContainer, pod_containers};
-pub use encryption_config::encryption_providers;
+pub use encryption_config::{EncryptionKey, encryption_keys, encryption_providers};
 pub use static_pod::{StaticPod, image_version, image_with_version};
 pub use values::{check_value, value_text};
 

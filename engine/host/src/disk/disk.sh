@@ -215,11 +215,14 @@ list_below() {
   fi
 }
 
-# replay DATA_DIR ETCD TOOL NAME PEER_URL LOG_BYTES DATABASE_BYTES SECONDS OWN SHA256: reads a log and a
+# replay DATA_DIR ETCD TOOL NAME PEER_URL LOG_BYTES DATABASE_BYTES SECONDS OWN SHA256 ROOM: reads a log and a
 # database from standard input, restores the database as a cluster of one, and lets etcd apply the log to
 # it. OWN is empty, or the path of that database on this host. Sends what has changed. The member's own
-# files don't change.
+# files don't change. It needs ROOM free bytes.
 replay() {
+  free=$(df -B1 --output=avail -- "$1" 2>/dev/null | tail -n 1)
+  [ "${free:-${11}}" -ge "${11}" ] ||
+    refuse "the disk of $1 has $((free >> 20)) MiB free, but the WAL can only be replayed beside a running etcd with $((${11} >> 20)) MiB: free some space, or stop etcd there"
   frame ready
   umask 077
   copy=$1/.runbook-replay-$RUN known=base pid=

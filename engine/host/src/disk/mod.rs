@@ -177,6 +177,8 @@ pub struct Replay<'a> {
     /// The path and the SHA-256 of the database, if the host has it.
     pub own: Option<(&'a str, &'a str)>,
     pub limit_s: u64,
+    /// The free space without which nothing is written.
+    pub room_bytes: u64,
 }
 
 impl Replay<'_> {
@@ -204,6 +206,7 @@ pub fn replay(
         replay.limit_s.to_string(),
         replay.own.unwrap_or_default().0.to_owned(),
         replay.own.unwrap_or_default().1.to_owned(),
+        replay.room_bytes.to_string(),
     ];
     program(context, &call)
 }

@@ -135,6 +135,7 @@ fn disk_readers(context: &ProgramContext<'_>, spec: &MemberSpec) -> Vec<String> 
         database_bytes: 0,
         own: Some(("/srv/db", "ab")),
         limit_s: 60,
+        room_bytes: 0,
     };
     let known = [
         runbook_host::KnownData::Database("1-2".to_owned()),

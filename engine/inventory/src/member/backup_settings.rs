@@ -42,6 +42,8 @@ pub struct BackupSettings {
     pub has_typed_signing_key: bool,
     /// For each setting of new backups that isn't set: a variable whose name is one typo away from it.
     pub misspelled: BTreeMap<&'static str, String>,
+    /// The same for `backup_signers`.
+    pub misspelled_signers: Option<String>,
 }
 
 /// Without one of these, a backup goes to another place, or lacks something that was asked for.
@@ -103,6 +105,7 @@ impl Inventory {
         let settings = BackupSettings {
             has_typed_recipients: is_typed("backup_recipients"),
             has_typed_signing_key: is_typed("backup_signing_key"),
+            misspelled_signers: self.misspelling_of("backup_signers", hosts),
             misspelled: SETTINGS_OF_NEW_BACKUPS
                 .into_iter()
                 .filter_map(|name| Some((name, self.misspelling_of(name, hosts)?)))
@@ -139,15 +142,8 @@ impl Inventory {
         if hosts.iter().any(|host| self.var(host, wanted).is_some()) {
             return None;
         }
-        let mut warnings = hosts.iter().flat_map(|host| self.member_warnings(host));
-        warnings.find_map(|warning| match *warning.kind {
-            ProblemKind::UnknownVariable { name, suggestion }
-                if suggestion.as_deref() == Some(wanted) =>
-            {
-                Some(name)
-            }
-            _ => None,
-        })
+        let mut all = hosts.iter().flat_map(|host| self.misspellings(host));
+        Some(all.find(|found| found.meant == wanted)?.name)
     }
 
     fn secret_settings(

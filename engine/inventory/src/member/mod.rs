@@ -277,4 +277,26 @@ impl Inventory {
         });
         warnings.collect()
     }
+
+    /// The misspelled variables that leave one of runbook's unset.
+    pub fn misspellings(&self, host: &HostName) -> Vec<Misspelling> {
+        let warnings = self.member_warnings(host).into_iter();
+        let found = warnings.filter_map(|warning| match *warning.kind {
+            ProblemKind::UnknownVariable { name, suggestion: Some(meant) }
+                if self.var(host, &meant).is_none() =>
+            {
+                Some(Misspelling { name, meant, place: warning.location.to_string() })
+            }
+            _ => None,
+        });
+        found.collect()
+    }
+}
+
+/// A variable whose name is one typo away from one of runbook's.
+pub struct Misspelling {
+    pub name: String,
+    pub meant: String,
+    /// Such as `prod.inv:3`.
+    pub place: String,
 }

@@ -312,6 +312,7 @@ fn output(program: &Program, host: &HostName, view: &View) -> Result<Scalar, NoV
         ProgramEnd::Failed { .. } => {
             (end.to_string(), "if it may fail, add a default, as with `|| echo none`")
         }
+        ProgramEnd::PrintedPassword => (end.to_string(), ProgramEnd::PASSWORD_HELP),
         ProgramEnd::TimedOut => (end.to_string(), "do slow work in a step, and only read here"),
     };
     let why = format!("on `{host}`, the shell command {problem}");

@@ -117,7 +117,8 @@ pub enum Omission {
 }
 
 impl Omission {
-    fn fix(&self) -> String {
+    /// None if there is nothing to fix.
+    fn fix(&self) -> Option<String> {
         let text = match self {
             Self::Unknown => "keep a copy elsewhere; new backups need `backup_recipients` for that",
             Self::Unencrypted => "set `backup_recipients`, because keys are only stored encrypted",
@@ -127,15 +128,15 @@ impl Omission {
             Self::ClosedVault => {
                 "pass the password of the inventory's vault, or set `backup_kubernetes_keys=true`"
             }
-            Self::Declined => "`backup_kubernetes_keys` is false, so keep a copy elsewhere",
+            Self::Declined => return None,
             Self::OwnFile => "save the backup in the store, with `backup_recipients`",
             Self::NotMounted => "print the CronJob again, correct what that warns of, and apply it",
             Self::NotFound => {
                 "list the API servers' hosts in the group `apiserver`, and check that runbook can read their flags, which needs `ansible_become=true`"
             }
-            Self::Unreadable(why) => return format!("{why}; correct that"),
+            Self::Unreadable(why) => return Some(format!("{why}; correct that")),
         };
-        text.to_owned()
+        Some(text.to_owned())
     }
 }
 
@@ -214,16 +215,14 @@ impl KeyCoverage {
     /// Everything that the backup is known to lack, the worst first.
     pub fn gaps(&self) -> Vec<Gap> {
         let mut gaps = Vec::new();
-        if let SecretsKey::Missing(omission) = &self.secrets_key {
-            let is_fault = *omission != Omission::Declined;
-            let mut fix = omission.fix();
-            if is_fault {
-                fix += "; if you keep that key elsewhere, set `backup_secrets=false` and `backup_kubernetes_keys=false`";
-            }
+        // Whoever has opted out keeps those keys elsewhere.
+        if let SecretsKey::Missing(omission) = &self.secrets_key
+            && let Some(fix) = omission.fix()
+        {
             gaps.push(Gap {
                 what: "the key that decrypts Kubernetes' Secrets, which is in the API server's encryption configuration".to_owned(),
-                fix,
-                is_fault,
+                fix: format!("{fix}; if you keep that key elsewhere, set `backup_secrets=false` and `backup_kubernetes_keys=false`"),
+                is_fault: true,
             });
         }
         if self.has_kms {
@@ -234,10 +233,10 @@ impl KeyCoverage {
                 is_fault: false,
             });
         }
-        if let Some(omission) = &self.without_kubernetes_keys {
+        if let Some(fix) = self.without_kubernetes_keys.as_ref().and_then(Omission::fix) {
             gaps.push(Gap {
                 what: "Kubernetes' CAs and service account key, which old kubelets and tokens depend on".to_owned(),
-                fix: omission.fix(),
+                fix,
                 is_fault: false,
             });
         }
@@ -306,7 +305,7 @@ mod tests {
             let mut coverage = KeyCoverage::default();
             let omission = settings.secrets_key().omission(BackupMaker::Run);
             coverage.add_needs(KeyPlaces::from_config("["), omission);
-            assert_eq!(faults(&coverage), [is_fault], "{settings:?}");
+            assert_eq!(faults(&coverage), vec![true; usize::from(is_fault)], "{settings:?}");
         }
     }
 

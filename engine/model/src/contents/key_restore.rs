@@ -110,7 +110,8 @@ pub enum KeysProblem {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct KeyRestore {
-    /// The snapshot with the values to write, on the control host. Empty for `put-key`.
+    /// The snapshot with the values to write, on the control host. For `put-key`, it is the private
+    /// file with the value, or empty.
     pub source: String,
     /// Its SHA-256; none if the run saves it.
     pub sha256: Option<String>,

@@ -43,6 +43,10 @@ pub struct SnapshotFacts {
     /// Where the keys of the Secrets are that Kubernetes has encrypted in it.
     #[serde(skip)]
     pub key_places: KeyPlaces,
+    /// Those that are in the API server's encryption configuration, as `key_id` in `engine/snapshot`
+    /// numbers them.
+    #[serde(skip)]
+    pub secrets_keys: std::collections::BTreeSet<u32>,
     /// The manifest next to it can't be read, or is of another file.
     #[serde(skip)]
     pub has_unusable_manifest: bool,
@@ -207,18 +211,36 @@ pub struct SnapshotSource {
     /// Whether it has Kubernetes' keys, and etcd may have run in kubeadm's static pods.
     #[serde(skip)]
     pub has_node_keys: bool,
+    /// Its member's settings for automatic compaction, by flag, if they were recorded.
+    #[serde(skip)]
+    pub compaction: Option<BTreeMap<String, String>>,
 }
+
+/// The flags that decide how much history a member keeps.
+pub const COMPACTION_FLAGS: [&str; 2] = ["auto-compaction-mode", "auto-compaction-retention"];
 
 /// The API server's flag for its encryption configuration.
 pub const ENCRYPTION_FLAG: &str = "encryption-provider-config";
 /// The name of that file among a backup's secrets, and in `pki_dir` after a restore.
 pub const ENCRYPTION_FILE: &str = "encryption-config.yaml";
 
+/// The SHA-256 of each key in an encryption configuration, by its provider and its name.
+pub type KeyDigests = BTreeMap<(String, String), String>;
+
+/// None if the text is no encryption configuration.
+pub fn key_digests(text: &str) -> Option<KeyDigests> {
+    let keys = runbook_etcd::encryption_keys(text)?.into_iter();
+    let digest = |secret: String| crate::facts::sha256(secret.as_bytes());
+    Some(keys.map(|key| ((key.provider, key.name), digest(key.secret))).collect())
+}
+
 /// Describes the secrets in a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SavedSecrets {
     /// The SHA-256 of each file, by its path within `pki_dir`.
     pub files: BTreeMap<String, String>,
+    /// The keys in its encryption configuration.
+    pub encryption_keys: KeyDigests,
     /// The common name in `client.crt`.
     pub client_name: Option<String>,
     /// When that certificate expires, in seconds since the epoch.

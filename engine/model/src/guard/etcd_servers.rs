@@ -1,7 +1,5 @@
 //! Whether the API servers are configured with the cluster's members.
 
-use std::collections::BTreeSet;
-
 use super::Verdict;
 use super::check::{CheckResult, combine, holds, table, unknown, violated, why_unknown};
 use super::host_of;
@@ -16,9 +14,9 @@ use crate::view::View;
 const FLAG: &str = "--etcd-servers";
 
 /// A voter, and where clients find it.
-struct Voter<'a> {
+pub(super) struct Voter<'a> {
     member: &'a Member,
-    host: Option<&'a HostName>,
+    pub host: Option<&'a HostName>,
     urls: Vec<String>,
 }
 
@@ -71,30 +69,7 @@ pub(super) fn matching(apis: &[HostName], view: &View) -> Verdict {
     }
 }
 
-/// The hosts whose API server uses one of the `leaving` members, and no endpoint that may be another's.
-pub fn stranded_api_servers(leaving: &[&HostName], view: &View) -> BTreeSet<HostName> {
-    let listed = view.cluster.membership().unwrap_or_default().iter();
-    let all = listed.map(|member| voter(member, view));
-    let (going, staying): (Vec<_>, Vec<_>) =
-        all.partition(|voter| voter.host.is_some_and(|host| leaving.contains(&host)));
-    let is_stranded = |api: &&HostName| {
-        let Ok((_, endpoints)) = configured_endpoints(api, view) else {
-            return false;
-        };
-        let is_among = |endpoint: &str, voters: &[Voter<'_>]| {
-            voters.iter().any(|voter| reaches(endpoint, voter, api, view))
-        };
-        let is_useless = |endpoint: &String| {
-            is_among(endpoint, &going)
-                || (!is_among(endpoint, &staying) && is_foreign(endpoint, true, api, view))
-        };
-        endpoints.iter().any(|endpoint| is_among(endpoint, &going))
-            && endpoints.iter().all(is_useless)
-    };
-    view.hosts.keys().filter(is_stranded).cloned().collect()
-}
-
-fn voter<'a>(member: &'a Member, view: &'a View) -> Voter<'a> {
+pub(super) fn voter<'a>(member: &'a Member, view: &'a View) -> Voter<'a> {
     let spec = host_of(member, view);
     let mut urls = member.client_urls.clone();
     if urls.is_empty() {
@@ -104,7 +79,7 @@ fn voter<'a>(member: &'a Member, view: &'a View) -> Voter<'a> {
 }
 
 /// An API server's endpoints, after the file or unit that they are in, or why they are unknown.
-fn configured_endpoints<'a>(
+pub(super) fn configured_endpoints<'a>(
     host: &HostName,
     view: &'a View,
 ) -> Result<(&'a str, &'a [String]), String> {
@@ -216,7 +191,7 @@ impl MatchedEndpoints {
 }
 
 /// Whether an endpoint is a voter's client URL, or reaches it on the API server's own host.
-fn reaches(endpoint: &str, voter: &Voter<'_>, api: &HostName, view: &View) -> bool {
+pub(super) fn reaches(endpoint: &str, voter: &Voter<'_>, api: &HostName, view: &View) -> bool {
     if voter.urls.iter().any(|url| is_same(url, endpoint)) {
         return true;
     }
@@ -229,7 +204,12 @@ fn reaches(endpoint: &str, voter: &Voter<'_>, api: &HostName, view: &View) -> bo
 
 /// Whether an endpoint that matches no voter can't be one. Host names can resolve to any address,
 /// including those of voters that have a name in their URL.
-fn is_foreign(endpoint: &str, has_named_voter: bool, api: &HostName, view: &View) -> bool {
+pub(super) fn is_foreign(
+    endpoint: &str,
+    has_named_voter: bool,
+    api: &HostName,
+    view: &View,
+) -> bool {
     if inventory_member(endpoint, view).is_some() {
         return true;
     }

@@ -34,6 +34,12 @@ pub enum Harm {
     UnreadV2Keys { hosts: Vec<HostName> },
     /// The run removes every member that the API servers on these hosts use.
     StrandedApiServers { hosts: Vec<HostName> },
+    /// The run moves every member that they use to another address or port.
+    OutdatedApiServers { hosts: Vec<HostName> },
+    /// They have no certificate, which the members then ask for.
+    PlainApiServers { hosts: Vec<HostName> },
+    /// They lack a key of the restored Secrets. The backup may have their encryption configuration.
+    UnreadableSecrets { hosts: Vec<HostName>, can_replace: bool },
     /// The restore needs a bump, but neither this tool nor an upload makes it.
     NoBump { tool: String },
 }
@@ -45,7 +51,10 @@ impl Harm {
             Self::EmptyCluster { .. } | Self::UnreadBackups { .. } => "no-backups",
             Self::OpenAccess { .. } => "authentication-kept",
             Self::V2Keys { .. } | Self::UnreadV2Keys { .. } => "v2-keys-kept",
-            Self::StrandedApiServers { .. } => "endpoints-kept",
+            Self::StrandedApiServers { .. }
+            | Self::OutdatedApiServers { .. }
+            | Self::PlainApiServers { .. } => "endpoints-kept",
+            Self::UnreadableSecrets { .. } => "secrets-readable",
             Self::NoBump { .. } => "revision-raised",
         }
     }
@@ -56,8 +65,12 @@ impl Harm {
             | Self::UnreadBackups { .. }
             | Self::OpenAccess { .. }
             | Self::V2Keys { .. }
-            | Self::UnreadV2Keys { .. } => DISCARD_DATA,
-            Self::StrandedApiServers { .. } => BRIEF_OUTAGE,
+            | Self::UnreadV2Keys { .. }
+            | Self::UnreadableSecrets { can_replace: false, .. } => DISCARD_DATA,
+            Self::UnreadableSecrets { can_replace: true, .. } => "replace-files",
+            Self::StrandedApiServers { .. }
+            | Self::OutdatedApiServers { .. }
+            | Self::PlainApiServers { .. } => BRIEF_OUTAGE,
             Self::NoBump { .. } => WITHOUT_BUMP,
         }
     }
@@ -99,6 +112,31 @@ impl Harm {
                     names(hosts)
                 ),
                 "first add a member that stays to its `--etcd-servers`",
+            ),
+            Self::OutdatedApiServers { hosts } => violated_help(
+                format!(
+                    "the API server on {} only uses URLs that the run gives up, and would stop working",
+                    names(hosts)
+                ),
+                "first add the members' new URLs to its `--etcd-servers`",
+            ),
+            Self::PlainApiServers { hosts } => violated_help(
+                format!(
+                    "the API server on {} would stop working until it uses https, with a client certificate",
+                    names(hosts)
+                ),
+                "plan an outage for it: after the run, give it a certificate with `client-certificate`, and change its `--etcd-servers`",
+            ),
+            Self::UnreadableSecrets { hosts, can_replace } => violated_help(
+                format!(
+                    "the API server on {} lacks the key that the snapshot's Secrets are encrypted with, so it couldn't read them",
+                    names(hosts)
+                ),
+                if *can_replace {
+                    "add the old key to its encryption configuration, or let the override replace that file with the backup's"
+                } else {
+                    "add the old key to the file that its `--encryption-provider-config` names"
+                },
             ),
             Self::NoBump { tool } => violated_help(
                 format!("{tool} can't bump revisions, so clients that watch would miss events"),

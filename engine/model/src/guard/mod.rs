@@ -6,6 +6,7 @@
 mod access;
 mod certificates;
 mod check;
+mod cut_off;
 mod data;
 mod disk;
 mod etcd_servers;
@@ -45,8 +46,8 @@ pub use prediction::{CHECKED_LATER, PlannedVerdict};
 pub use rules::{Decided, GuardRules, Health, InRehearsal, ShowsFailure};
 pub use snapshot_owner::{SnapshotOwner, snapshot_owner};
 
+pub use cut_off::{ClientAccess, cut_off_api_servers};
 pub use data::{full_size, quota_use};
-pub use etcd_servers::stranded_api_servers;
 pub use evaluate::CLOCK_LIMIT_MS;
 pub use members::alarm_text;
 pub use membership::member_text;

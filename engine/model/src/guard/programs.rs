@@ -26,7 +26,7 @@ pub(super) fn succeed(programs: &BTreeMap<HostName, Program>, view: &View) -> Ve
         };
         let what = view.secrets.mask(format!("on `{host}` it {end}"));
         match end {
-            ProgramEnd::Succeeded { .. } => CheckResult::Passed,
+            ProgramEnd::Succeeded { .. } | ProgramEnd::PrintedPassword => CheckResult::Passed,
             // The shell couldn't run a command, so the question wasn't answered.
             ProgramEnd::Failed { status: 126 | 127, .. } => {
                 CheckResult::Unknown { why: what, help: Some(NOT_RUN_HELP) }

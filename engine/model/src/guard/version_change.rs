@@ -165,7 +165,7 @@ impl VersionChange<'_> {
                 format!(
                     "the members run {from}: {last} can't read their data, and etcd can't convert it"
                 ),
-                "restore a backup that was saved before the upgrade: `restore.etcdrb`",
+                "stop etcd on every host, put the old binaries back, and restore a backup that was saved before the upgrade: `restore.etcdrb`",
             ));
         }
         let (is_other, comparison, runbook) = match self.way {

@@ -64,6 +64,8 @@ pub enum ProgramEnd {
         /// Cut after one byte more than [`OUTPUT_LIMIT`].
         output: Vec<u8>,
     },
+    /// It has succeeded, but its output has etcd's password in it, and is withheld.
+    PrintedPassword,
     Failed {
         status: i32,
         /// The last line of its standard error, escaped.
@@ -72,11 +74,18 @@ pub enum ProgramEnd {
     TimedOut,
 }
 
+impl ProgramEnd {
+    pub const PASSWORD_HELP: &str = "use the value within one `shell` command; or give the user a password that occurs nowhere else";
+}
+
 /// Completes "the program ...".
 impl fmt::Display for ProgramEnd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Succeeded { .. } => f.write_str("succeeded"),
+            Self::PrintedPassword => {
+                f.write_str("printed the etcd user's password, which a plan must not contain")
+            }
             Self::Failed { status, error } if error.is_empty() => {
                 write!(f, "exited with status {status}")
             }

@@ -8,13 +8,14 @@ use runbook_etcd::{CONFIG_FILE, NextStart, Settings};
 use super::container::{keep_script_values, use_container};
 use super::differences::{is_file_name, proven_differences};
 use super::listeners::use_listen_address;
+use super::new_listeners::{inherit, listen_like_others};
 use super::urls::{addresses_in, former_addresses, use_peer_urls};
 use super::{Installation, Runtime};
 use crate::cluster::Member;
 use crate::endpoint_url::{EndpointUrl, is_loopback};
 use crate::facts::{FileKind, HostFacts, PATH_DIRS};
 use crate::guard::listed_member;
-use crate::host::{HostName, MemberSpec, SELF_SIGNED, Scheme};
+use crate::host::{DEFAULT_UNIT, HostName, MemberSpec, SELF_SIGNED, Scheme};
 use crate::identity::{Tie, home_of};
 use crate::view::View;
 
@@ -74,6 +75,8 @@ impl View {
             });
             let new = || {
                 let mut member = like_others(&declared[host], examples.clone().map(|(m, _)| m));
+                listen_like_others(&mut member, self);
+                self.use_own_pki_dir(&mut member, examples.clone().next().is_some());
                 member.settings_files.extend(self.new_manifest(&member, others.clone()));
                 member
             };
@@ -88,6 +91,24 @@ impl View {
             (host.clone(), member)
         });
         installed.collect()
+    }
+
+    /// A new cluster with a unit of its own may share its hosts with another one, now or later, so its
+    /// certificates get their own directory. Only certificates that someone has put there for it keep
+    /// the default one.
+    fn use_own_pki_dir(&self, member: &mut MemberSpec, has_others: bool) {
+        const VARIABLE: &str = "etcd_pki_dir";
+        let Some(facts) = self.facts(&member.host) else {
+            return;
+        };
+        let certificate = facts.files.get(&member.pki_file("server.crt"));
+        let is_prepared = facts.etcd_processes.is_empty()
+            && certificate.is_some_and(|file| file.kind == FileKind::File && !file.ours);
+        let has_own_unit = member.is_declared("etcd_unit") && member.unit != DEFAULT_UNIT;
+        if has_own_unit && !has_others && !is_prepared && member.origins.get(VARIABLE).is_none() {
+            member.set_found(VARIABLE, format!("/etc/etcd/{}-pki", member.unit));
+            member.origins.insert(VARIABLE, "the name of its unit".to_owned());
+        }
     }
 
     /// Whether a member without data would join others with a peer URL that they can't use.
@@ -351,12 +372,9 @@ fn like_others<'a>(
         let mut values = others.clone().map(|other| other.found_value(variable));
         if let Some(value) = values.next()
             && member.origins.get(variable).is_none()
-            && value != member.found_value(variable)
             && values.all(|other| other == value)
         {
-            member.set_found(variable, value);
-            let source = "the other members".to_owned();
-            member.origins.insert(variable, source);
+            inherit(&mut member, variable, value);
         }
     }
     for (name, folder, scheme) in

@@ -77,9 +77,12 @@ pub(super) fn use_listen_address(
         ("initial-advertise-peer-urls", "listen-peer-urls"),
     ];
     let translated = sides.into_iter().find_map(|(advertise, listen)| {
-        let public = first(advertise)?.ip()?;
         let listener = first(listen)?.ip()?;
-        let is_elsewhere = !own.contains(&public) && !public.is_loopback() && public != listener;
+        let is_elsewhere = match first(advertise)?.ip() {
+            Some(public) => !own.contains(&public) && !public.is_loopback() && public != listener,
+            // With a name alone, the member would listen on all addresses.
+            None => !listener.is_unspecified() && !listener.is_loopback(),
+        };
         let is_usable = listener.is_unspecified() || own.contains(&listener);
         (is_elsewhere && is_usable).then_some((listener, settings.source(listen)?))
     });

@@ -200,6 +200,7 @@ impl MemberSpec {
     /// For a run that moves members to the inventory's peer URLs. runbook's own members get all of the
     /// URL from the inventory, with its defaults. Another tool's members keep what it doesn't set.
     pub fn use_declared_peer_url(&mut self, declared: &Self) {
+        let found_address = self.peer_address.clone();
         let variables: &[_] = match SettingsOwner::of(self) {
             SettingsOwner::Ours => {
                 (self.peer_scheme, self.peer_port) = (declared.peer_scheme, declared.peer_port);
@@ -213,6 +214,13 @@ impl MemberSpec {
             if self.found.remove(*variable) {
                 self.origins.remove(variable);
             }
+        }
+        // Peers don't move to an address that the inventory doesn't name, such as the clients' loopback.
+        if self.peer_address.is_none()
+            && self.found.contains("etcd_address")
+            && let Some(address) = found_address
+        {
+            self.set_found("etcd_peer_address", address);
         }
     }
 }

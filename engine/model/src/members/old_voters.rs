@@ -17,7 +17,7 @@
 
 use crate::cluster::{Member, MemberProbe, MemberStatus, SilentCause};
 use crate::data::{CopyState, found};
-use crate::endpoint_url::EndpointUrl;
+use crate::endpoint_url::{EndpointUrl, is_loopback};
 use crate::facts::Connect;
 use crate::host::{HostName, MemberSpec};
 use crate::identity::{Tie, host_of, tie};
@@ -76,7 +76,7 @@ pub fn left_behind(stopped: &[HostName], view: &View, further: &FurtherAnswers) 
     let of_list = |list: OldList| {
         let own = list.voters.iter().flat_map(|voter| {
             let claims = stopped.iter().map(move |spec| (voter, *spec));
-            claims.filter_map(|(voter, spec)| proven_claim(voter, spec, view))
+            claims.filter_map(|(voter, spec)| proven_claim(voter, spec, view, further))
         });
         let kinship = match own.max()? {
             _ if list.may_be_of_predecessor => Kinship::Possible,
@@ -135,12 +135,19 @@ pub fn members_to_try(view: &View) -> Vec<Member> {
         return Vec::new();
     }
     let mut all = outsiders(view);
-    if !all.is_empty() {
-        let listed = old_lists(view).into_iter().flat_map(|list| list.voters);
-        all.extend(listed.filter(|voter| {
-            claimant(voter, view).is_some_and(|spec| tie(voter, spec, view) < Some(Tie::Address))
-        }));
+    all.extend(possible_originals(view));
+    all
+}
+
+/// The members of which a host has the files but not the address, while the inventory lacks others.
+pub fn possible_originals(view: &View) -> Vec<Member> {
+    if outsiders(view).is_empty() {
+        return Vec::new();
     }
+    let mut all: Vec<_> = old_lists(view).into_iter().flat_map(|list| list.voters).collect();
+    all.retain(|voter| {
+        claimant(voter, view).is_some_and(|spec| tie(voter, spec, view) < Some(Tie::Address))
+    });
     all
 }
 
@@ -201,7 +208,8 @@ fn old_lists(view: &View) -> Vec<OldList> {
 /// How a host is the one of a listed member. A name isn't enough.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Claim {
-    /// It has the member's files, but not its address: it has moved, is behind NAT, or is a clone.
+    /// It has the member's files, but not its address: it has moved, is behind NAT or a proxy, or is a
+    /// clone.
     Former,
     Current,
 }
@@ -229,18 +237,41 @@ fn claim(member: &Member, spec: &MemberSpec, view: &View) -> Option<Claim> {
     let wal = view.stored_data(&spec.host).and_then(|data| data.log.as_ref());
     let has_wal = wal.is_some_and(|wal| wal.member_id != 0 && wal.member_id == member.id);
     let had_address = addresses().any(|ip| spec.former_addresses.contains(&ip));
-    (has_wal || had_address).then_some(Claim::Former)
+    // Behind a proxy, a member advertises a URL at which it doesn't listen.
+    let settings = view.installation_on_host(&spec.host).and_then(|found| found.current_settings());
+    let mut advertised =
+        settings.into_iter().flat_map(|all| all.list("initial-advertise-peer-urls"));
+    let advertises_it =
+        advertised.any(|url| !is_loopback(url) && member.peer_urls.iter().any(|own| own == url));
+    (has_wal || had_address || advertises_it).then_some(Claim::Former)
 }
 
-/// None if the original still listens at the member's peer URL, so that the host is a clone.
-fn proven_claim(member: &Member, spec: &MemberSpec, view: &View) -> Option<Claim> {
+/// None if the original still runs elsewhere, so that the host is a clone. Only the original's own answer
+/// shows that: an open port may be a proxy's, which accepts connections for a member that is down.
+fn proven_claim(
+    member: &Member,
+    spec: &MemberSpec,
+    view: &View,
+    further: &FurtherAnswers,
+) -> Option<Claim> {
     let claim = claim(member, spec, view)?;
-    let is_down = (view.cluster.members.get(&spec.host)).is_some_and(MemberProbe::is_down);
-    let is_not_listener = match claim {
-        Claim::Former => true,
-        Claim::Current => is_down && tie(member, spec, view) == Some(Tie::Settings),
+    let own = view.cluster.members.get(&spec.host);
+    let is_original = |status: &MemberStatus| {
+        let mut listed = status.members.iter().flatten();
+        let is_member = match member.id {
+            // Settings have no IDs.
+            0 => listed.any(|one| one.id == status.member_id && one.name == member.name),
+            id => id == status.member_id,
+        };
+        // A proxy may also lead to the host itself.
+        let is_other_process = own.is_some_and(|own| {
+            own.is_down() || (status.leader != 0 && own.status().is_some_and(|own| own.leader == 0))
+        });
+        is_member && is_other_process
     };
-    let is_clone = is_not_listener && view.accepts_peers(member);
+    let is_heard = further.heard_as_peers.iter().any(|one| one.peer_urls == member.peer_urls);
+    let is_clone = further.original_of(member).is_some_and(is_original)
+        || (is_heard && own.is_some_and(MemberProbe::is_down));
     (!is_clone).then_some(claim)
 }
 

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::cluster::{Member, MemberProbe, MemberStatus};
 use crate::endpoint_url::EndpointUrl;
-use crate::host::{HostName, MemberSpec};
-use crate::old_voters::outsiders;
+use crate::host::{HostName, MemberSpec, Scheme};
 use crate::view::View;
 
 /// One member's own answer.
@@ -29,6 +28,10 @@ pub struct FurtherAnswers {
     pub reads: BTreeSet<HostName>,
     /// The voters that the inventory lacks, each with what its address has answered.
     pub outsiders: Vec<(Member, MemberProbe)>,
+    /// The same for the members of which a host may be a clone.
+    pub originals: Vec<(Member, MemberProbe)>,
+    /// Those of them at whose peer URL an etcd has answered.
+    pub heard_as_peers: Vec<Member>,
 }
 
 impl FurtherAnswers {
@@ -36,6 +39,11 @@ impl FurtherAnswers {
         let mut all = self.outsiders.iter();
         let (_, probe) = all.find(|(asked, _)| asked.peer_urls == voter.peer_urls)?;
         Some(probe)
+    }
+
+    pub fn original_of(&self, voter: &Member) -> Option<&MemberStatus> {
+        let mut all = self.originals.iter();
+        all.find(|(asked, _)| asked.peer_urls == voter.peer_urls)?.1.status()
     }
 }
 
@@ -57,9 +65,9 @@ pub fn witnesses<'a>(view: &'a View, further: &'a FurtherAnswers) -> Vec<Witness
     on_hosts.chain(outsiders.map(outsider)).collect()
 }
 
-/// The voters that the inventory lacks, and how to reach each. That is a known member's description
-/// with another address, so that member's host and certificates are used.
-pub fn outsiders_to_ask(view: &View) -> Vec<(Member, MemberSpec)> {
+/// How to reach each of these voters at its own address. That is a known member's description with
+/// another address, so that member's host and certificates are used.
+pub fn ways_to(voters: Vec<Member>, view: &View) -> Vec<(Member, MemberSpec)> {
     let Some(known) = view.specs.values().find(|spec| view.answers(&spec.host)) else {
         return Vec::new();
     };
@@ -68,7 +76,14 @@ pub fn outsiders_to_ask(view: &View) -> Vec<(Member, MemberSpec)> {
         return Vec::new();
     }
     let with_way = |voter| way_to(&voter, known).map(|spec| (voter, spec));
-    outsiders(view).into_iter().filter_map(with_way).collect()
+    voters.into_iter().filter_map(with_way).collect()
+}
+
+/// The way to a member, changed so that its client URL is the member's peer URL.
+pub fn at_peer_url(way: MemberSpec, member: &Member) -> Option<MemberSpec> {
+    let url = member.peer_urls.iter().find_map(|url| EndpointUrl::parse(url))?;
+    let scheme = if url.scheme.as_deref() == Some("https") { Scheme::Https } else { Scheme::Http };
+    Some(MemberSpec { address: url.host, client_port: url.port, scheme, ..way })
 }
 
 fn way_to(member: &Member, known: &MemberSpec) -> Option<MemberSpec> {

@@ -114,3 +114,15 @@ impl fmt::Debug for AskSecret {
         f.write_str("AskSecret")
     }
 }
+
+impl crate::action::FileContent {
+    /// The text of a private file. A stored plan lacks it, and has to say where that file is.
+    pub fn from_private_file(text: String) -> Self {
+        Self::Secret(Box::new(SecretFile {
+            template: String::new(),
+            values: Map::new(),
+            secrets: BTreeMap::new(),
+            text: Some(SecretText(text)),
+        }))
+    }
+}

@@ -23,7 +23,7 @@ pub struct Format {
 
 impl Format {
     /// A plan, also in a journal or a plan file.
-    pub const PLAN: Self = Self { subject: "its plan's format", newest: 9 };
+    pub const PLAN: Self = Self { subject: "its plan's format", newest: 10 };
     /// The document around a saved plan.
     pub const SAVED_PLAN: Self = Self::of_file(3);
     /// A plan for several clusters, which contains a saved plan for each.
@@ -35,7 +35,7 @@ impl Format {
     /// The timeline in a manifest.
     pub const TIMELINE: Self = Self::of_file(1);
     /// The notes in a manifest.
-    pub const BACKUP_NOTES: Self = Self::of_file(1);
+    pub const BACKUP_NOTES: Self = Self::of_file(2);
     /// The checksum of the records in a manifest.
     pub const BACKUP_CONTENT: Self = Self::of_file(1);
     /// The range of revisions in a manifest.

@@ -80,13 +80,20 @@ fn a_cluster_that_has_removed_the_member_is_only_a_neighbor() {
 }
 
 #[test]
-fn a_host_at_another_address_is_a_clone_if_the_original_listens() {
+fn a_host_at_another_address_is_a_clone_if_the_original_answers() {
     let mut view = short_inventory();
     has_other_address(&mut view);
     tried(&mut view, &[2, 3], &Connect::Accepted);
     expect(&guard(), &view, "violated", "still listen");
+    // A proxy would accept the connection, too.
     tried(&mut view, &[1], &Connect::Accepted);
-    expect(&guard(), &view, "holds", "");
+    expect(&guard(), &view, "violated", "still listen");
+
+    for (answering, verdict) in [(2, "violated"), (1, "holds")] {
+        let answer = MemberProbe::Serving(status(&mut three(|_| {}), answering).clone().into());
+        view.further_answers.originals = vec![(listed_members(&[1]).remove(0), answer)];
+        expect(&guard(), &view, verdict, "");
+    }
 }
 
 #[test]

@@ -72,6 +72,7 @@ fn inventory_machines_and_cluster_id_decide_whose_a_snapshot_is() {
             secrets: None,
             coverage: Default::default(),
             has_node_keys: false,
+            compaction: None,
             cluster_id: id.into(),
             machines: match machines {
                 "same" => vec!["replaced since".into(), own],

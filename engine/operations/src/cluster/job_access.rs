@@ -1,11 +1,12 @@
-//! Tries the credentials that a CronJob will have. It has neither the control node's `pki_dir` nor its
-//! environment.
+//! Tries the credentials that a scheduled backup will have. It lacks the operator's environment, and a
+//! CronJob also lacks the control node's `pki_dir`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use miette::MietteDiagnostic;
 use runbook_model::cluster::MemberProbe;
+use runbook_model::silence::lacks_certificates;
 use runbook_model::view::View;
 use runbook_report::text::escape;
 use runbook_world::etcd::CredentialFiles;
@@ -28,11 +29,35 @@ pub fn try_credentials(
     let extra = &mut request.inventory.variables.extra;
     extra.push("pki_dir=/nonexistent".to_owned());
 
+    warning(observe_as_root(&request, &of_job(variables, context)))
+}
+
+/// Fails if a timer's backup could never log in. A cluster that is down may be back by then.
+pub fn try_timer_credentials(request: &ClusterRequest, context: &Context) -> Result<(), Failure> {
+    let view = match observe_as_root(request, &of_job(&JobVariables::new(), context)) {
+        Ok(view) => view,
+        Err(failure) if failure.code == exit::INTERRUPTED => return Err(failure),
+        Err(_) => return Ok(()),
+    };
+    let lacking = view.specs.keys().find_map(|host| lacks_certificates(&view, host));
+    let (why, help) = match (lacking, denial(&view)) {
+        (Some(why), _) if view.cluster.serving().next().is_none() => (
+            escape(&why),
+            "a timer lacks your environment variables, and can't ask. Put a client certificate into `pki_dir`, or set `etcd_client_cert` and `etcd_client_key`; or add `--yes` to the command, so that it uses one from a member's host".to_owned(),
+        ),
+        (_, Some(MietteDiagnostic { message, help, .. })) => (message, help.unwrap_or_default()),
+        (_, None) => return Ok(()),
+    };
+    let message = format!("this schedule's backups would fail: {why}");
+    Err(Failure::with_message(exit::REFUSED, message, help))
+}
+
+fn of_job(variables: &JobVariables, context: &Context) -> Context {
     let mut context = context.without_output();
     let environment = Arc::make_mut(&mut context.environment);
     environment.access = CredentialFiles::default();
     environment.read_etcd_login(|name| Some(variables.get(name)?.expose_secret().to_owned()));
-    warning(observe_as_root(&request, &context))
+    context
 }
 
 /// The job may reach members that the control node can't, so only a denial shows that it would fail.

@@ -177,6 +177,7 @@ pub fn keys(settings: &BackupSettings, context: &Context) -> BackupKeys {
         may_drop_encryption: settings.has_typed_recipients,
         may_drop_signature: settings.has_typed_signing_key,
         misspelled: settings.misspelled.clone(),
+        misspelled_signers: settings.misspelled_signers.clone(),
         last_encrypted_store: None,
         memory: context.cluster.backups.clone(),
         unlocked: context.shared::<UnlockedKeys>(),

@@ -53,6 +53,7 @@ pub fn read_with(
     parameters: Option<&Parameters>,
     context: &Context,
 ) -> Result<(Inventory, Arguments), Failure> {
+    refuse_repeated(&request.variables.typed, parameters)?;
     let mut inventory = load_once(request, context)?;
     inventory.inherit_secrets(request.variables.inherited_secrets.iter().cloned());
     let arguments =
@@ -63,6 +64,27 @@ pub fn read_with(
         secret_variables::remember_parameters(parameters, context);
     }
     Ok((inventory, arguments))
+}
+
+/// Whoever repeats `-e NAME=...` for a parameter or a list probably wants both values, and would lose the
+/// first. For any other variable, and for files, the last value counts, as in Ansible.
+fn refuse_repeated(typed: &[String], parameters: Option<&Parameters>) -> Result<(), Failure> {
+    const LISTS: [&str; 4] = ["backup_recipients", "etcd_cert_names", "etcd_extra", "etcd_hooks"];
+    let mut seen = BTreeMap::new();
+    for (name, value) in typed.iter().flat_map(|text| runbook_inventory::inline_pairs(text)) {
+        let counts =
+            LISTS.contains(&name.as_str()) || parameters.is_some_and(|all| all.contains_key(&name));
+        if counts && seen.insert(name.clone(), value.clone()).is_some_and(|first| first != value) {
+            let name = escape(&name);
+            return Err(Failure::input(
+                format!("`-e` sets `{name}` twice, and the first value would be lost"),
+                format!(
+                    "pass it once. If it is a list, separate its values with commas: `-e {name}=A,B`"
+                ),
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The sources, and the address of Ansible's settings.

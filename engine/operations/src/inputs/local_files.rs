@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::io::Read as _;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -253,21 +252,14 @@ impl Files for LocalFiles {
         String::from_utf8(limited::read(Path::new(path), limited::SMALL_FILE).ok()?).ok()
     }
 
+    fn is_public(&self, path: &str) -> bool {
+        std::fs::metadata(path).is_ok_and(|found| found.mode() & 0o004 != 0)
+    }
+
     fn public_text(&self, path: &str, limit: u64) -> Option<String> {
         let found = std::fs::metadata(path).ok()?;
-        let is_public = found.is_file() && found.mode() & 0o004 != 0;
-        (is_public && found.len() <= limit).then(|| self.text(path))?
-    }
-
-    fn first_bytes(&self, path: &str) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        // The file's digest reports why it can't be read.
-        let _ = std::fs::File::open(path).and_then(|file| file.take(16).read_to_end(&mut bytes));
-        bytes
-    }
-
-    fn may_be_snapshot(&self, path: &str) -> bool {
-        runbook_backups::may_be_snapshot(Path::new(path))
+        (found.is_file() && self.is_public(path) && found.len() <= limit)
+            .then(|| self.text(path))?
     }
 
     fn matching(&self, pattern: &str) -> Vec<String> {

@@ -38,6 +38,8 @@ impl InventoryRequest {
 pub struct VariableOptions {
     /// As for Ansible's `-e`: pairs, JSON, or `@FILE`.
     pub extra: Vec<String>,
+    /// Those of `extra` that are on the command line. Commands add others.
+    pub typed: Vec<String>,
     pub ask_vault_pass: bool,
     pub vault_password_file: Vec<String>,
     pub vault_id: Vec<String>,

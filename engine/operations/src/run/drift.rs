@@ -179,8 +179,14 @@ impl DriftCheck<'_> {
         UnstoredDiffs::take_from(&mut now).add_to(&mut plan);
         // The operator confirms what the run costs now.
         plan.forecast = now.forecast;
-        supply_secrets(&mut plan, |_| true, &inputs.arguments, &inputs.inventory)
-            .map_err(|error| Failure::new(exit::STALE, error))?;
+        supply_secrets(
+            &mut plan,
+            |_| true,
+            &inputs.arguments,
+            &inputs.inventory,
+            inputs.request().files,
+        )
+        .map_err(|error| Failure::new(exit::STALE, error))?;
         Ok(plan)
     }
 

@@ -22,6 +22,7 @@ use crate::context::{Context, Failure, RunStart, exit};
 use crate::inputs::backups::unlock_keys;
 use crate::inputs::command_line::continuation_flags;
 use crate::inputs::command_line::{connection_flags, is_secret};
+use crate::inputs::local_files::LocalFiles;
 use crate::inputs::request::RunRequest;
 use crate::inputs::stored_runs;
 use crate::inputs::stored_runs::{plan_of, runs_dir};
@@ -236,6 +237,12 @@ fn add_secrets(run: &mut OpenRun, request: &RunRequest, is_rollback: bool) -> Re
             && (has_hooks || step.role.hook.is_none())
             && !(skips_set_ups && step.role.taken_back_by.is_some())
     };
-    supply_secrets(plan, may_run, &run.hosts.arguments, &run.hosts.inventory)
-        .map_err(|error| Failure::new(exit::BAD_INPUT, error))
+    supply_secrets(
+        plan,
+        may_run,
+        &run.hosts.arguments,
+        &run.hosts.inventory,
+        &LocalFiles::default(),
+    )
+    .map_err(|error| Failure::new(exit::BAD_INPUT, error))
 }

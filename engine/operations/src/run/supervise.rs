@@ -47,17 +47,17 @@ impl Work<'_> {
         }
     }
 
-    /// The question that `--yes` doesn't answer. A run that has already stopped there continues.
+    /// The next question that `--yes` doesn't answer. A run that has stopped at one continues past it.
     fn question_for_later(&self, asks_person: bool) -> Option<usize> {
         if asks_person {
             return None;
         }
         match self {
-            Self::Start { plan, .. } => plan.question_after_new_ca(),
+            Self::Start { plan, .. } => plan.questions_about_ca().map(|(at, _)| at).next(),
             Self::Resume { records, .. } => {
                 let state = RunState::fold(*records);
-                let question = state.plan.as_ref()?.question_after_new_ca()?;
-                (state.cursor < question).then_some(question)
+                let mut questions = state.plan.as_ref()?.questions_about_ca().map(|(at, _)| at);
+                questions.find(|question| state.cursor < *question)
             }
             Self::Rollback(_) => None,
         }

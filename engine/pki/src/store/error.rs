@@ -66,6 +66,8 @@ pub enum PkiError {
     /// The new CA doesn't issue certificates yet.
     #[error("the new CA in `{}` doesn't issue certificates yet", path.display())]
     NotSwitched { path: PathBuf },
+    #[error("the old CA can't be dropped yet: a client still has `{}` from it", path.display())]
+    OldClient { path: PathBuf },
     /// A certificate still depends on the old CA.
     #[error("the old CA can't be dropped yet: `{}` {fault}", path.display())]
     OldCaInUse {
@@ -150,6 +152,9 @@ impl PkiError {
             PkiError::NoNewCa { .. } => "run `rotate-ca add` first",
             PkiError::NotSwitched { .. } => {
                 "run `rotate-ca switch` first, then `issue-certificates` and `install-certificates`"
+            }
+            PkiError::OldClient { .. } => {
+                "run the runbook that gave the client its certificate again; if that client is gone, delete the file"
             }
             PkiError::OldCaInUse { .. } => {
                 "run `issue-certificates` and `install-certificates` first"

@@ -5,7 +5,8 @@ use std::io::{ErrorKind, Read};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use runbook_text::file::{StagedFile, dir_of, ignore_in_git};
+use runbook_model::snapshot::ENCRYPTION_FILE;
+use runbook_text::file::{StagedFile, add_to_gitignore, dir_of, ignore_in_git};
 use secrecy::{ExposeSecret, SecretString};
 
 use super::error::PkiError;
@@ -83,7 +84,10 @@ fn private_dir() -> DirBuilder {
 /// # Errors
 /// The directory can't be written.
 pub fn hide_from_git(dir: &Path) -> Result<(), PkiError> {
-    ignore_in_git(dir, &["*.key", "*.crt", "*.csr"]).map_err(|source| write_failed(dir, source))
+    // An earlier restore may have left the key of Kubernetes' Secrets here.
+    ignore_in_git(dir, &["*.key", "*.crt", "*.csr"])
+        .and_then(|()| add_to_gitignore(dir, &[ENCRYPTION_FILE]))
+        .map_err(|source| write_failed(dir, source))
 }
 
 /// Removes a file whose content has already been copied elsewhere.

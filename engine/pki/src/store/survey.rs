@@ -369,6 +369,22 @@ pub(super) fn check_all_trusted(
         };
         result.map_err(|fault| PkiError::OldCaInUse { path, fault })?;
     }
+
+    // The directory keeps a copy of each certificate that runbook has given to a client. One that
+    // has expired doesn't work anyway.
+    let entries = std::fs::read_dir(layout.clients_dir()).into_iter().flatten().flatten();
+    let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "crt"));
+    paths.sort();
+    for path in paths {
+        let pem = files::read(&path)?.unwrap_or_default();
+        let is_current = inspect(&pem).is_ok_and(|info| info.not_after > now);
+        if is_current
+            && certificates(&pem).and_then(|chain| trust.verify_client(&chain, now)).is_err()
+        {
+            return Err(PkiError::OldClient { path });
+        }
+    }
     Ok(())
 }
 

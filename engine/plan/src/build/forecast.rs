@@ -5,16 +5,15 @@ use std::collections::BTreeSet;
 
 use crate::member::installed_version;
 use crate::request::Request;
-use crate::targets::join_names;
 
 use runbook_model::action::Action;
 use runbook_model::data::{Kept, Stake};
 use runbook_model::forecast::RestoredBackup;
-use runbook_model::guard::{Guard, PlannedVerdict, Verdict, evaluate, stranded_api_servers};
-use runbook_model::host::{HostName, Install};
+use runbook_model::guard::{Guard, PlannedVerdict, Verdict, evaluate};
+use runbook_model::host::Install;
 use runbook_model::installation::Runtime;
 use runbook_model::leases::LeaseRemoval;
-use runbook_model::plan::{HostWork, Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
+use runbook_model::plan::{HostWork, Plan, PlanStep, PlannedGuard, Strategy};
 use runbook_model::quorum::quorum;
 use runbook_model::step_quorum::StepQuorum;
 use runbook_model::view::View;
@@ -47,7 +46,6 @@ pub(super) fn add(plan: &mut Plan, view: &View, request: &Request<'_>) {
     plan.forecast.present_versions = present_versions(plan, view);
     plan.forecast.backup = restored_backup(plan, view, request.now);
     plan.forecast.certificates = crate::verbs::new_certificates(plan, view, request);
-    announce_stranded_api_servers(plan, view);
     if plan.guards().any(|planned| {
         planned.within_ms.is_some()
             && planned.demands(|guard| matches!(guard, Guard::VersionRuns { .. }))
@@ -81,38 +79,6 @@ fn present_versions(plan: &Plan, view: &View) -> BTreeSet<String> {
         .filter(|spec| spec.install == Install::Present)
         .filter_map(|spec| installed_version(spec, view.facts(&spec.host)?))
         .collect()
-}
-
-/// The hosts whose member the run removes, and doesn't add again.
-pub(super) fn leaving_hosts(plan: &Plan) -> Vec<&HostName> {
-    let leaves = |name: &String| {
-        plan.actions().any(|planned| planned.action.removed_member() == Some(name))
-            && plan.actions().all(|planned| planned.action.added_member() != Some(name))
-    };
-    plan.members.values().filter(|spec| leaves(&spec.name)).map(|spec| &spec.host).collect()
-}
-
-fn announce_stranded_api_servers(plan: &mut Plan, view: &View) {
-    let mut stranded = stranded_api_servers(&leaving_hosts(plan), view);
-    // A run that restarts an API server has given it other endpoints, or has stopped it on purpose.
-    for work in plan.steps().flat_map(|step| &step.work) {
-        let mut services = work.actions.iter().filter_map(|planned| planned.action.service_state());
-        if services.any(|(name, _)| name == "kube-apiserver") {
-            stranded.remove(&work.host);
-        }
-    }
-    let hosts: Vec<_> = stranded.iter().cloned().collect();
-    for item in &mut plan.items {
-        if let PlanItem::Confirm { prompt } = item
-            && !hosts.is_empty()
-        {
-            *prompt += &format!(
-                " The API server on {} uses no other member, and stops working.",
-                join_names(&hosts)
-            );
-        }
-    }
-    plan.forecast.stranded_api_servers = stranded;
 }
 
 /// A step's `all-stopped` can't come true for a member that serves, and that no earlier step touches.

@@ -1,22 +1,19 @@
 //! Finds the harm in a plan that the operator hasn't asked for, and requires an override for it.
 
-use std::collections::BTreeSet;
-
 use runbook_model::action::Action;
-use runbook_model::cluster::MemberProbe;
 use runbook_model::data::{Kept, Stake};
-use runbook_model::guard::{Guard, Harm, stranded_api_servers};
+use runbook_model::guard::{Guard, Harm};
 use runbook_model::host::HostName;
 use runbook_model::plan::{Place, Plan};
 use runbook_model::sight::{Sight, has_data};
 use runbook_model::view::View;
 
 use super::implied_guards::implied_guard;
-use super::{forecast, snapshot_warnings};
+use super::{cut_off, snapshot_warnings};
 use crate::request::Request;
 
-/// The plan must already have its forecast.
-pub(super) fn add(plan: &mut Plan, view: &View, request: &Request<'_>) {
+/// The plan must already have its forecast. `after` is the predicted state after the run.
+pub(super) fn add(plan: &mut Plan, view: &View, after: &View, request: &Request<'_>) {
     // A cluster that the run fills from a snapshot isn't empty.
     let restores =
         plan.actions().any(|planned| matches!(planned.action, Action::RestoreDataDir { .. }));
@@ -33,7 +30,8 @@ pub(super) fn add(plan: &mut Plan, view: &View, request: &Request<'_>) {
     let harms = [
         open_access.map(|evidence| Harm::OpenAccess { evidence }),
         dropped_v2_keys(plan, view),
-        cut_off_api_servers(plan, view),
+        cut_off::from_members(plan, view, after),
+        cut_off::from_secrets(view, after, request),
     ];
     for harm in harms.into_iter().flatten() {
         let guard = Guard::Harmless { harm };
@@ -67,23 +65,4 @@ fn dropped_v2_keys(plan: &Plan, view: &View) -> Option<Harm> {
             && has_data(view, host) != Sight::No
     });
     (!hosts.is_empty()).then_some(Harm::UnreadV2Keys { hosts })
-}
-
-/// An API server may leave together with its host. One whose members are all down is cut off already.
-fn cut_off_api_servers(plan: &Plan, view: &View) -> Option<Harm> {
-    let leaving = forecast::leaving_hosts(plan);
-    let mut down = leaving.clone();
-    down.retain(|host| {
-        let probe = view.cluster.members.get(*host);
-        let is_gone = view.facts(host).is_none() && view.cluster.status(host).is_none();
-        is_gone || probe.is_some_and(MemberProbe::is_down)
-    });
-    let already: BTreeSet<_> = stranded_api_servers(&down, view);
-
-    let stranded = plan.forecast.stranded_api_servers.iter();
-    let hosts: Vec<_> = stranded
-        .filter(|host| !leaving.contains(host) && !already.contains(*host))
-        .cloned()
-        .collect();
-    (!hosts.is_empty()).then_some(Harm::StrandedApiServers { hosts })
 }

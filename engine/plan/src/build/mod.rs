@@ -6,6 +6,7 @@ mod calls;
 mod changed_steps;
 mod closing_guards;
 mod conditions;
+mod cut_off;
 mod destinations;
 mod earlier_changes;
 mod exposure;
@@ -137,7 +138,7 @@ fn plan_on(
         if is_incomplete && !is_too_large {
             return Ok(None);
         }
-        Ok(Some((plan?, builder.pacing.needs_members, builder.foresight)))
+        Ok(Some((plan?, builder.pacing.needs_members, builder.foresight, builder.prediction.view)))
     };
     let mut is_complete = false;
     let plan = loop {
@@ -147,7 +148,7 @@ fn plan_on(
         is_complete = true;
     };
     match plan {
-        Ok((mut plan, needs_members, foresight)) if problems.is_empty() => {
+        Ok((mut plan, needs_members, foresight, after)) if problems.is_empty() => {
             crate::restore_once::connect(&mut plan);
             crate::restore_once::keep_own_pages(&mut plan, observed);
             crate::restore_once::name_old_trials(&mut plan, observed);
@@ -155,9 +156,10 @@ fn plan_on(
             pods::add(&mut plan, observed, prepared.request.overrides);
             losses::add(&mut plan, observed, prepared.request.overrides);
             forecast::add(&mut plan, observed, &prepared.request);
-            harms::add(&mut plan, observed, &prepared.request);
+            harms::add(&mut plan, observed, &after, &prepared.request);
             foresight.add_to(&mut plan);
             last_check::add(&mut plan, observed, prepared.request.overrides);
+            plan.ask_about_ca();
             plan.warnings.extend(plan.risk_without_spare_member());
             Ok((plan, needs_members))
         }
@@ -327,6 +329,7 @@ impl<'a> PlanBuilder<'a> {
         let mut requires = Vec::new();
         let mut then = Vec::new();
         if converged.is_none() {
+            crate::inputs::misspelled::check(self.prepared)?;
             self.plan_own_requires()?;
             self.plan_items_or_refuse(&mut requires)?;
             self.confirm_opaque_programs();

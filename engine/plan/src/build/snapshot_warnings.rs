@@ -105,7 +105,7 @@ pub(super) fn of_run(
             }
         }
         out.extend(other_ca_warning(view, afterwards));
-        out.extend(view.snapshots.values().filter_map(|found| secrets_warning(found, afterwards)));
+        out.extend(view.snapshots.values().filter_map(secrets_warning));
         out.extend(other_kubernetes_keys(afterwards));
         if view.cluster.is_split() {
             out.push(format!(
@@ -187,13 +187,9 @@ fn other_kubernetes_keys(view: &View) -> Option<String> {
     })
 }
 
-fn secrets_warning(found: &SnapshotFacts, afterwards: &View) -> Option<String> {
-    if let Err(why) = found.source.as_ref()?.secrets.as_ref()? {
-        return Some(format!("the backup's secrets aren't restored: {why}"));
-    }
-    let files = other_encryption_configs(found, afterwards);
-    let hosts: Vec<_> = files.into_iter().map(|file| file.host).collect();
-    (!hosts.is_empty()).then(|| format!("the encryption configuration on {} isn't the backup's: unless it has the old keys, API servers can't read the restored Secrets. `--override replace-files` replaces it", crate::targets::join_names(&hosts)))
+fn secrets_warning(found: &SnapshotFacts) -> Option<String> {
+    let why = found.source.as_ref()?.secrets.as_ref()?.as_ref().err()?;
+    Some(format!("the backup's secrets aren't restored: {why}"))
 }
 
 fn different_data(view: &View) -> Option<String> {

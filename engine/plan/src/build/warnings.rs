@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use runbook_dsl::catalogue::GuardName;
+use runbook_dsl::catalogue::{GuardName, Verb};
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::advice::command::{REPAIR, STATUS};
 use runbook_model::cluster::{MemberProbe, SilentCause};
@@ -19,6 +19,7 @@ use crate::prepare::PreparedRequest;
 use crate::targets;
 use crate::value::Value;
 use crate::verbs::certificates::self_signed_renewal;
+use crate::walk;
 
 /// Warnings about the cluster and the snapshots. `afterwards` is the predicted state after the run.
 pub(super) fn collect(
@@ -150,8 +151,11 @@ fn member_warnings(prepared: &PreparedRequest<'_>, view: &View) -> Vec<String> {
     let Some(listed) = view.cluster.membership() else {
         return Vec::new();
     };
-    // That job's inventory only describes the way to its own member.
-    if prepared.request.files.is_node_job() {
+    // One member is enough for a backup, and a node's job only describes the way to its own.
+    let mut calls = walk::all_steps(prepared.request.checked).into_iter().flat_map(|s| &s.calls);
+    let only_saves = walk::uses(prepared.request.checked, Verb::SaveSnapshot)
+        && calls.all(|call| call.verb == Verb::SaveSnapshot);
+    if only_saves || prepared.request.files.is_node_job() {
         return Vec::new();
     }
     let mut out = Vec::new();

@@ -102,6 +102,14 @@ fn read_let(scope: &EvalScope<'_>, binding: &Let) -> PlanResult<Value> {
         ProgramEnd::Failed { .. } => {
             Err(unusable(end.to_string(), "if it may fail, add a default", " || echo none"))
         }
+        ProgramEnd::PrintedPassword => {
+            let kind = PlanErrorKind::Output {
+                host: host.to_string(),
+                problem: end.to_string(),
+                help: ProgramEnd::PASSWORD_HELP.to_owned(),
+            };
+            Err(SpannedError::from(kind).at(binding.value.span))
+        }
         ProgramEnd::TimedOut => {
             Err(unusable(end.to_string(), "do slow work in a step, and only read here", ""))
         }

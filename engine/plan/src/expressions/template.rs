@@ -8,6 +8,7 @@ use std::sync::Arc;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior};
 use runbook_dsl::catalogue::{HostFact, Type, Verb};
+use runbook_dsl::checked::SourceText;
 use runbook_dsl::checked::{ALL_HOSTS, EACH_HOST};
 use runbook_dsl::checked::{Call, CheckedRunbook};
 use runbook_etcd::environment_file;
@@ -155,18 +156,25 @@ pub(crate) fn mentions_field(text: &str, name: &str) -> bool {
 
 /// The text of a template, by its name in the runbook.
 pub(crate) fn find<'a>(runbook: &'a CheckedRunbook, name: &str) -> PlanResult<&'a str> {
-    let found = runbook.templates().iter().find(|source| {
-        source.name == name
-            || source.name.strip_suffix(name).is_some_and(|rest| rest.ends_with(['/', ':']))
-    });
-    let exact = runbook.templates().iter().find(|source| source.name == name);
-    let found = exact.or(found).map(|source| source.text.as_str());
+    let found = source(runbook, name).map(|source| source.text.as_str());
     let built_in = || BUILT_IN.iter().find(|(known, _)| *known == name);
     found.or_else(|| Some(built_in()?.1)).ok_or_else(|| {
         let detail = "it is neither next to the runbook nor built in".to_owned();
         let name = name.to_owned();
         PlanErrorKind::NoTemplate { name, detail }.into()
     })
+}
+
+fn source<'a>(runbook: &'a CheckedRunbook, name: &str) -> Option<&'a SourceText> {
+    let found = runbook.templates().iter().find(|source| {
+        source.name.strip_suffix(name).is_some_and(|rest| rest.ends_with(['/', ':']))
+    });
+    runbook.templates().iter().find(|source| source.name == name).or(found)
+}
+
+/// The path of a template. None if it comes with runbook, wherever its copy is.
+pub(crate) fn file<'a>(runbook: &'a CheckedRunbook, name: &str) -> Option<&'a str> {
+    Some(&source(runbook, name).filter(|found| !is_built_in(&found.text))?.name)
 }
 
 /// Whether this is the text of a template that comes with runbook.

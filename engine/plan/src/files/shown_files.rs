@@ -69,22 +69,6 @@ pub(crate) fn has_private_key(text: &str) -> bool {
     marks.iter().any(|mark| text.contains(mark))
 }
 
-/// Whether a file that starts with these bytes is a private key in DER, a PKCS #12 bundle, or a Java
-/// keystore. The first two are a sequence that starts with a version number. Certificates
-/// and public keys start with another sequence, or with a large number.
-pub(crate) fn is_binary_key(start: &[u8]) -> bool {
-    const SEQUENCE: u8 = 0x30;
-    const INTEGER: u8 = 0x02;
-    let content = match start {
-        [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => return true,
-        // The low bits say how many more bytes the length has.
-        [SEQUENCE, length @ 0x81..=0x84, rest @ ..] => rest.get(usize::from(length & 0x7f)..),
-        [SEQUENCE, 0..=0x80, rest @ ..] => Some(rest),
-        _ => None,
-    };
-    matches!(content, Some([INTEGER, 1, 0..=3, ..]))
-}
-
 /// The diff that `--diff` shows of an upload. The values of variables are masked even there.
 pub(crate) fn upload_diff(path: &str, found: &FileFacts, new: String) -> Option<SecretText> {
     let is_shown = found.kind == FileKind::Absent
@@ -330,23 +314,5 @@ mod tests {
             }
         }
         assert!(excerpts > 100, "{excerpts}");
-    }
-
-    #[test]
-    fn tells_binary_keys_from_certificates() {
-        let starts: [(&str, &[u8], bool); 9] = [
-            ("RSA", b"\x30\x82\x04\xa4\x02\x01\x00\x02", true),
-            ("EC", b"\x30\x77\x02\x01\x01\x04", true),
-            ("PKCS #8", b"\x30\x81\x87\x02\x01\x00\x30", true),
-            ("PKCS #12 in BER", b"\x30\x80\x02\x01\x03\x30", true),
-            ("JKS", b"\xfe\xed\xfe\xed\x00", true),
-            ("certificate", b"\x30\x82\x03\x0b\x30\x82", false),
-            ("public RSA key", b"\x30\x82\x01\x0a\x02\x82\x01", false),
-            ("text", b"0 1 2 3", false),
-            ("truncated", b"\x30\x84\x00", false),
-        ];
-        for (name, start, expected) in starts {
-            assert_eq!(super::is_binary_key(start), expected, "{name}");
-        }
     }
 }

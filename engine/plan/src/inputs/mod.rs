@@ -8,6 +8,7 @@ pub(crate) mod hosts;
 pub(crate) mod later_parameters;
 pub(crate) mod limits;
 pub(crate) mod loops;
+pub(crate) mod misspelled;
 pub(crate) mod other_clusters;
 pub(crate) mod parameter_values;
 pub(crate) mod parameters;

@@ -64,19 +64,14 @@ pub trait Files {
     /// The text of a file, byte for byte as a host gets it; none if it can't be read, or isn't UTF-8.
     fn text(&self, path: &str) -> Option<String>;
 
-    /// The text of a file that all users may read, if it has at most `limit` bytes.
+    /// Whether all users may read a file. What a run makes of any other file is a secret.
+    fn is_public(&self, _path: &str) -> bool {
+        true
+    }
+
+    /// The text of a public file, if it has at most `limit` bytes.
     fn public_text(&self, _path: &str, _limit: u64) -> Option<String> {
         None
-    }
-
-    /// At least the first 16 bytes of a file, unless it is shorter or can't be read.
-    fn first_bytes(&self, _path: &str) -> Vec<u8> {
-        Vec::new()
-    }
-
-    /// Whether a file may hold etcd's data.
-    fn may_be_snapshot(&self, _path: &str) -> bool {
-        false
     }
 
     /// The text of a file that a plan can't do without, or why there is none.

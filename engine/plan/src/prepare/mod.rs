@@ -86,7 +86,7 @@ impl PreparedRequest<'_> {
             snapshots: BTreeMap::new(),
             ..condition_needs(self, Some(view))
         });
-        if walk::uses(&self.runbook, Verb::RestoreSecrets) {
+        if self.runbook.restores_data() || walk::uses(&self.runbook, Verb::RestoreSecrets) {
             needs.merge(verbs::secrets::needs_after(view));
         }
         if walk::changes_trees(&self.runbook) {

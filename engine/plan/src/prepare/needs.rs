@@ -238,7 +238,11 @@ fn possible_api_servers(prepared: &PreparedRequest<'_>) -> Vec<HostName> {
         Inclusion::Unencrypted | Inclusion::Hidden => saves_routine_backup(&prepared.runbook),
         Inclusion::Declined => false,
     };
-    if wants_keys && Platform::from_members(&prepared.members).has_own_host() {
+    // These verbs can take a member away from its clients.
+    let may_cut_off = [Verb::RemoveMember, Verb::UpdateMember, Verb::ServeTls, Verb::Setting]
+        .into_iter()
+        .any(|verb| walk::uses(&prepared.runbook, verb));
+    if (wants_keys || may_cut_off) && Platform::from_members(&prepared.members).has_own_host() {
         hosts.extend(control_plane(prepared));
     }
     hosts

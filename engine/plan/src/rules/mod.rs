@@ -6,3 +6,4 @@ pub(crate) mod pods;
 pub(crate) mod recovery_gaps;
 pub(crate) mod rehearse;
 pub(crate) mod restore_once;
+pub(crate) mod secrets_keys;

@@ -6,6 +6,7 @@ use runbook_dsl::catalogue::Type;
 use runbook_inventory::Inventory;
 use runbook_model::action::{Action, FileContent};
 use runbook_model::change::ClusterChange;
+use runbook_model::facts;
 use runbook_model::host::HostName;
 use runbook_model::key_restore::KeyPut;
 use runbook_model::plan::{Plan, PlanItem, PlanStep};
@@ -13,6 +14,7 @@ use runbook_model::secret::{MASK, SecretFile, SecretText, SecretUse};
 use serde_json::Value as Json;
 
 use crate::prepare::PreparedRequest;
+use crate::request::Files;
 use crate::secret::Secret;
 use crate::template;
 use crate::value::{SEVERAL_SECRETS, Value, read_value};
@@ -33,6 +35,9 @@ pub enum SecretError {
         "pass the same value; to use another one, roll this run back and start a new one"
     ))]
     Different(String),
+    #[error("`{0}` is missing, or isn't the file that the run was planned with")]
+    #[diagnostic(help("its content is never stored, because the file is private: put it back"))]
+    OtherFile(String),
     #[error("{0}")]
     Template(String),
 }
@@ -47,6 +52,7 @@ pub fn supply_secrets(
     may_run: impl Fn(&PlanStep) -> bool,
     arguments: &BTreeMap<String, Json>,
     inventory: &Inventory,
+    files: &dyn Files,
 ) -> Result<(), SecretError> {
     let mut source = SecretSource {
         cluster: &plan.cluster,
@@ -69,7 +75,10 @@ pub fn supply_secrets(
                 } else if let Action::RestoreKeys { restore, .. } = &mut planned.action
                     && let Some(KeyPut { value: FileContent::Secret(file), .. }) = &mut restore.put
                 {
-                    file.text = Some(source.render("the key's value", file, &work.host)?);
+                    file.text = Some(match &restore.sha256 {
+                        Some(sha256) => private_text(&restore.source, sha256, files)?,
+                        None => source.render("the key's value", file, &work.host)?,
+                    });
                     // After a lost answer, the undo knows the run's write only by its value.
                     for undo in &mut planned.undo {
                         if let Action::RestoreKeys { restore: undone, .. } = undo {
@@ -91,6 +100,11 @@ pub fn supply_secrets(
         }
     }
     Ok(())
+}
+
+fn private_text(path: &str, sha256: &str, files: &dyn Files) -> Result<SecretText, SecretError> {
+    let text = files.text(path).filter(|text| facts::sha256(text.as_bytes()) == sha256);
+    text.map(SecretText::new).ok_or_else(|| SecretError::OtherFile(path.to_owned()))
 }
 
 impl PreparedRequest<'_> {

@@ -194,11 +194,9 @@ fn failed_dir(context: &VerbContext<'_>, dir: &str) -> String {
 pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     let spec = call.member()?;
-    check_dirs(spec)?;
     let snapshot = call.required_text("source")?;
     paths::check_absolute(&snapshot)?;
-    check_set_up(context, spec)?;
-    super::member::loopback::check(context)?;
+    check_member(context, spec)?;
     let Some(tool) = context.facts.restore_tool() else {
         return missing_tool(spec, context.facts);
     };
@@ -291,6 +289,15 @@ fn must_be_own(context: &VerbContext<'_>, path: &str) -> bool {
     run.accepts_other_cluster
         || (run.files).is_chosen_backup(SnapshotName::from(path).original())
         || !is_empty()
+}
+
+/// Whether the member can be restored as the operator has described it.
+fn check_member(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
+    check_dirs(spec)?;
+    check_set_up(context, spec)?;
+    let version = crate::member::installed_version(spec, context.facts);
+    super::typed_version::check(context, version.as_deref())?;
+    super::member::loopback::check(context)
 }
 
 /// Refuses a host whose installation is incomplete, unless an earlier step has written a unit.

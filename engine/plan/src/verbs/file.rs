@@ -70,7 +70,10 @@ pub(super) fn template(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let content =
         template::file_content(&context.template_host(), context.call.run.checked, &name)?;
-    let is_private = content.text().is_some_and(shown_files::has_private_key);
+    // The values in a template come from many places, such as a host's output, so its text counts, too.
+    let is_private = content.text().is_none_or(shown_files::has_private_key)
+        || template::file(call.run.checked, &name)
+            .is_some_and(|path| !call.run.files.is_public(path));
     let access = access::of_written_file(context, &dest, is_private)?;
     write_file(context, &dest, content, access)
 }
@@ -265,12 +268,9 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let digest = source_digest(context, &source)?;
     // A file that only the run creates could hold anything.
-    let files = call.run.files;
     let is_private = digest.is_none()
         || context.view.snapshots.contains_key(&source)
-        || files.may_be_snapshot(&source)
-        || shown_files::is_binary_key(&files.first_bytes(&source))
-        || (files.text(&source)).is_some_and(|text| shown_files::has_private_key(&text));
+        || !call.run.files.is_public(&source);
     let file = PlannedUpload {
         digest,
         access: access::of_written_file(context, &dest, is_private)?,

@@ -10,7 +10,7 @@ use runbook_model::version::Version;
 use super::file::{PlannedUpload, disk_path, remove_uploaded, upload_file};
 use super::{
     ActionDraft, VerbCall, VerbContext, Work, changes, copied_binaries, digest_only,
-    joining_version, refuse, restore_version, runtime, starting_version, unchanged,
+    joining_version, refuse, restore_version, runtime, starting_version, typed_version, unchanged,
 };
 use crate::error::{PlanErrorKind, PlanResult, SpannedError, quoted};
 use crate::etcd_packages::{self, ETCD_PACKAGES, without_pattern};
@@ -62,6 +62,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         return work;
     }
     let wanted = target_version(context, spec)?;
+    typed_version::check(context, wanted.as_deref())?;
     let from_inventory = match &spec.install {
         Install::Present => return without_source(context, spec, wanted),
         Install::Package { version } => version.clone(),
@@ -89,6 +90,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             actions.into()
         }
     };
+    super::neighbors::check_binaries(context, &work)?;
     if let Some((wanted, named)) = other
         && context.call.text("version")?.is_none()
     {
@@ -222,7 +224,8 @@ fn check_destination(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
     refuse(format!("{started}, but {source} puts etcd {wanted} into {dir}"), fix)
 }
 
-/// An etcd that is already on the host must have the wanted minor version.
+/// An etcd that is already on the host must have the wanted minor version, and the very release that the
+/// runbook names.
 fn check_installed(
     context: &VerbContext<'_>,
     spec: &MemberSpec,
@@ -239,7 +242,8 @@ fn check_installed(
         return Ok(());
     };
     let series = |version: &str| Version::parse(version).map(Version::series);
-    if series(&found) == series(&wanted) {
+    let is_named = context.call.text("version")?.is_some();
+    if is_same_release(&found, &wanted) || (!is_named && series(&found) == series(&wanted)) {
         return Ok(());
     }
     let host = context.call.host.to_string();

@@ -73,7 +73,7 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
         work.notes
             .push(format!("removed before any member starts: {}{released}", describe(&removed)));
     }
-    if kept.leases > 0 {
+    if kept.key_count() > 0 {
         work.notes
             .push(format!("kept, each with its full time again: {}{reason}", describe(&kept)));
     }

@@ -35,6 +35,7 @@ mod shell;
 mod snapshot;
 pub(crate) mod starting_version;
 mod sysctl;
+mod typed_version;
 mod uninstall;
 mod unknown_version;
 mod version;

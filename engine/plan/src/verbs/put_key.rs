@@ -14,6 +14,7 @@ use runbook_model::units;
 
 use super::{VerbCall, VerbContext, Work, cluster, keys, refuse, unchanged};
 use crate::error::{PlanErrorKind, PlanResult};
+use crate::request::FileDigest;
 use crate::value::Value;
 use crate::{key_values, template};
 
@@ -44,8 +45,11 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             );
         }
     };
-    let put =
-        KeyPut { value: value(context)?, if_absent: context.call.arguments.contains_key("if") };
+    let private = private_source(context)?;
+    let put = KeyPut {
+        value: value(context, private.is_some())?,
+        if_absent: context.call.arguments.contains_key("if"),
+    };
     let change = change(key, found, &put)?;
     let write = PlannedKey {
         key: key.clone(),
@@ -55,8 +59,8 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let size = record_size(key, put.text().unwrap_or_default().len() as u64);
     let writes = !matches!(change, Change::None { .. });
     let restore = KeyRestore {
-        source: String::new(),
-        sha256: None,
+        sha256: private.as_ref().map(|(_, digest)| digest.sha256.clone()),
+        source: private.map(|(path, _)| path).unwrap_or_default(),
         revision: 0,
         backup: context.call.known_text("backup")?.unwrap_or_default(),
         cluster_id: cluster::cluster_id(context),
@@ -95,14 +99,28 @@ fn check_is_unwritten(context: &VerbContext<'_>, key: &KeyName) -> PlanResult<()
     Ok(())
 }
 
-fn value(context: &VerbContext<'_>) -> PlanResult<FileContent> {
+/// The file after `from`, unless all users may read it. A plan then only has its path and its digest.
+fn private_source(context: &VerbContext<'_>) -> PlanResult<Option<(String, FileDigest)>> {
+    let files = context.call.run.files;
+    let Some(path) = context.call.known_text("source")?.filter(|path| !files.is_public(path))
+    else {
+        return Ok(None);
+    };
+    match files.digest(&path) {
+        Ok(digest) => Ok(Some((path, digest))),
+        Err(detail) => Err(PlanErrorKind::LocalFile { path, detail }.into()),
+    }
+}
+
+fn value(context: &VerbContext<'_>, is_private: bool) -> PlanResult<FileContent> {
     let call = &context.call;
     if let Some(name) = call.known_text("template")? {
         return template::file_content(&context.template_host(), call.run.checked, &name);
     }
     if let Some(path) = call.known_text("source")? {
         let text = call.run.files.required_text(&path);
-        return Ok(text.map_err(|detail| PlanErrorKind::LocalFile { path, detail })?.into());
+        let text = text.map_err(|detail| PlanErrorKind::LocalFile { path, detail })?;
+        return Ok(if is_private { FileContent::from_private_file(text) } else { text.into() });
     }
     let Some(Value::Secret(secret)) = call.arguments.get("value") else {
         return call.required_text("value").map(FileContent::from);

@@ -17,7 +17,7 @@ use runbook_pki::layout::Layout;
 
 use super::certificates::{backup_dir, continuity, reinstate};
 use super::file::{PlannedUpload, upload_file};
-use super::{ActionDraft, VerbContext, Work, changes, digest_only, refuse};
+use super::{ActionDraft, VerbContext, Work, changes, digest_only, refuse, with_content};
 use crate::error::PlanResult;
 use crate::{host_files, paths};
 
@@ -191,20 +191,26 @@ pub(crate) fn saved(found: &SnapshotFacts) -> Option<&SavedSecrets> {
 pub(crate) fn needs_after(view: &View) -> Needs {
     let mut all = view.snapshots.values().filter_map(saved);
     let has_config = all.any(|secrets| secrets.files.contains_key(ENCRYPTION_FILE));
+    let needs_keys = view.snapshots.values().any(|found| !found.secrets_keys.is_empty());
     let keys = view.snapshots.values().flat_map(SnapshotFacts::kubernetes_keys);
     let keys: Vec<_> = keys.map(|(path, _)| path).collect();
 
     let requests = view.hosts.keys().filter_map(|host| {
         let facts = view.facts(host)?;
         let mut request = ProbeRequest::default();
-        if has_config && let Some(path) = facts.encryption_config() {
+        if (has_config || needs_keys)
+            && let Some(path) = facts.encryption_config()
+        {
             request.dirs.push(paths::parent(path).to_owned());
-            request.files.push(digest_only(path.clone()));
+            // Only its text shows whether it still has the snapshot's keys. No plan shows or stores it.
+            request.files.push(with_content(path.clone()));
         }
         let used = key_files(view.specs.get(host), facts);
         for path in keys.iter().filter(|path| used.values().any(|own| own == *path)) {
             request.dirs.push(paths::parent(path).to_owned());
-            request.files.push(digest_only((*path).to_owned()));
+            if request.files.iter().all(|known| known.path != *path) {
+                request.files.push(digest_only((*path).to_owned()));
+            }
         }
         (!request.files.is_empty()).then(|| (host.clone(), request))
     });

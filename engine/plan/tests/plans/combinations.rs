@@ -9,6 +9,7 @@ use runbook_model::view::{Needs, View};
 use runbook_plan::{Request, secrets_at_hand, supply_secrets};
 use serde_json::{Value as Json, json};
 
+use crate::support::case::DiskFiles;
 use crate::support::case::{
     MemoryFiles, RUN, check_with_template, errors, plan_request, three_members,
 };
@@ -207,11 +208,11 @@ fn each_item_gets_its_own_secret_also_in_a_stored_plan() {
     let dir = tempfile::tempdir().unwrap();
     let inventory = three_members(dir.path());
     assert_eq!(secrets_at_hand(&stored, &runbook.arguments(), &inventory).len(), 3);
-    supply_secrets(&mut stored, |_| true, &runbook.arguments(), &inventory).unwrap();
+    supply_secrets(&mut stored, |_| true, &runbook.arguments(), &inventory, &DiskFiles).unwrap();
     assert_eq!(values(&stored), expected);
     runbook.arguments["passwords"]["ann"] = json!("other");
-    let error =
-        supply_secrets(&mut stored, |_| true, &runbook.arguments(), &inventory).unwrap_err();
+    let error = supply_secrets(&mut stored, |_| true, &runbook.arguments(), &inventory, &DiskFiles)
+        .unwrap_err();
     assert!(error.to_string().contains("`passwords[ann]` isn't the one"), "{error}");
 }
 

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use runbook_model::action::Rotation;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::advice::command::{
     Command, REPAIR, RESUME, ROLLBACK, SHOW, STATUS, Subcommand, UNLOCK,
@@ -14,6 +15,7 @@ use runbook_model::host::{ATTESTED_DEAD, HostName};
 use runbook_model::impasse::Impasse;
 use runbook_model::installation::BECOME_HELP;
 use runbook_model::plan::Plan;
+use runbook_model::plan::PlanItem;
 use runbook_model::reasons::StopReason;
 
 use super::follow_up::removed_members;
@@ -74,8 +76,8 @@ fn after_end(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextS
     let hint = hint_about_root(plan);
     let without_hosts = || without_dead_hosts(tracker, plan, flags);
     match end {
-        RunEnd::Failed { reason: StopReason::NewCa { .. } } => {
-            after_new_ca(resume(None), command(RESUME))
+        RunEnd::Failed { reason: StopReason::NewCa { prompt } } => {
+            after_new_ca(resume(None), command(RESUME), plan, prompt)
         }
         RunEnd::Failed { .. } if end.is_declined() => resume(None),
         _ if end.is_declined() => NextSteps::default(),
@@ -134,14 +136,25 @@ fn after_success(tracker: &Tracker, plan: &Plan, cluster: &str) -> NextSteps {
     steps
 }
 
-/// `--yes` has paused at the question about a new CA. The second time, it answers.
-fn after_new_ca(mut steps: NextSteps, resume: Command) -> NextSteps {
-    let task = "give the new `ca.crt` in `pki_dir` to every other client";
+/// `--yes` has paused at a question about a new CA. The second time, it answers.
+fn after_new_ca(mut steps: NextSteps, resume: Command, plan: &Plan, asked: &str) -> NextSteps {
+    let has_switched = plan.questions_about_ca().any(|(at, follows)| {
+        follows == Rotation::Switch
+            && matches!(&plan.items[at], PlanItem::Confirm { prompt } if prompt == asked)
+    });
+    let (task, effect) = if has_switched {
+        (
+            "give every other client a certificate of the new CA; for those from `client-certificate`, run their runbook again",
+            "continues to the end, and drops the old CA; without `--yes`, it asks first",
+        )
+    } else {
+        (
+            "give the new `ca.crt` in `pki_dir` to every other client",
+            "lets the new CA issue the certificates, and pauses again before the old CA is dropped",
+        )
+    };
     steps.add_task(task);
-    steps.next = Some(Suggestion::new(
-        resume.flag("--yes"),
-        "continues to the end, and drops the old CA; without `--yes`, it asks first",
-    ));
+    steps.next = Some(Suggestion::new(resume.flag("--yes"), effect));
     steps
 }
 

@@ -97,7 +97,7 @@ pub struct RunOptions {
     /// Asked before each step; none: don't ask.
     pub ask_step: Option<AskStep>,
     /// The index of the question at which the run pauses instead of asking. See
-    /// [`Plan::question_after_new_ca`].
+    /// [`Plan::questions_about_ca`].
     pub pause_at: Option<usize>,
     /// The overrides given to `resume` or `rollback`: reasons by name. The journal records them.
     pub overrides: BTreeMap<String, String>,

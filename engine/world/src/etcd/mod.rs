@@ -28,6 +28,7 @@ mod kept;
 mod key_api;
 mod login;
 mod members;
+mod peer_port;
 mod probe;
 mod route;
 mod search;

@@ -54,7 +54,7 @@ impl RealWorld {
     }
 }
 
-/// Adds advice to the errors of a probe's commands. It also masks the password in what they have
+/// Adds advice to the errors of a probe's commands. It also keeps the password out of what they have
 /// printed, because that goes into plans and journals.
 pub(super) fn finish_programs(facts: &mut HostFacts, login: Option<&Login>) {
     for (program, end) in &mut facts.programs {
@@ -63,9 +63,9 @@ pub(super) fn finish_programs(facts: &mut HostFacts, login: Option<&Login>) {
         let secrets = KnownSecrets::new(password.into_iter().collect());
         match end {
             ProgramEnd::Succeeded { output } => {
-                let text = String::from_utf8_lossy(output);
-                if secrets.are_in(&text) {
-                    *output = secrets.mask(text.into_owned()).into_bytes();
+                // With a mask in it, the output would be another value.
+                if secrets.are_in(&String::from_utf8_lossy(output)) {
+                    *end = ProgramEnd::PrintedPassword;
                 }
             }
             ProgramEnd::Failed { error, .. } => {
@@ -75,7 +75,7 @@ pub(super) fn finish_programs(facts: &mut HostFacts, login: Option<&Login>) {
                     *error = format!("{error}; {advice}");
                 }
             }
-            ProgramEnd::TimedOut => {}
+            ProgramEnd::PrintedPassword | ProgramEnd::TimedOut => {}
         }
     }
 }

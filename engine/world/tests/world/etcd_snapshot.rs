@@ -31,6 +31,7 @@ static NO_SOURCE: SourceCluster = SourceCluster {
     machines: Vec::new(),
     keys: None,
     has_v2_keys: false,
+    compaction: None,
     receipts: Vec::new(),
     cas: Vec::new(),
     secrets: None,

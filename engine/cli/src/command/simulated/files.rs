@@ -146,12 +146,8 @@ impl Files for AssumedFiles {
         self.text(path).and(self.real.public_text(path, limit))
     }
 
-    fn first_bytes(&self, path: &str) -> Vec<u8> {
-        self.real.first_bytes(path)
-    }
-
-    fn may_be_snapshot(&self, path: &str) -> bool {
-        self.real.exists(path) && self.real.may_be_snapshot(path)
+    fn is_public(&self, path: &str) -> bool {
+        !self.real.exists(path) || self.real.is_public(path)
     }
 
     fn matching(&self, pattern: &str) -> Vec<String> {

@@ -138,11 +138,11 @@ impl ActionTurn<'_> {
                     let backup = uses.entry(restore.backup.clone()).or_default();
                     backup.is_needed |= self.is_needed && restore.needs_backup();
                 }
-                if restore.put.is_some() {
+                if restore.source.is_empty() && restore.put.is_some() {
                     return;
                 }
                 let source = uses.entry(restore.source.clone()).or_default();
-                source.is_snapshot = true;
+                source.is_snapshot = restore.put.is_none();
                 source.is_needed |= self.is_needed && !is_known;
                 source.sha256.clone_from(&restore.sha256);
             }

@@ -10,7 +10,7 @@ use runbook_model::plan::Change;
 use runbook_model::system_dirs;
 use runbook_model::version::Version;
 
-use super::{constraints, convert, own_file, settings, wal_dir, wanted};
+use super::{constraints, convert, listeners, own_file, settings, wal_dir, wanted};
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::verbs::{
     ActionDraft, VerbCall, VerbContext, Work, data, digest_only, runtime, with_content,
@@ -79,6 +79,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     if has_no_data(context, spec) {
         constraints::check_first_start(context, spec)?;
+        listeners::check(context, spec)?;
     }
     let mut written = if context.writes_own_files(spec) {
         own_file::write(context, spec, &state)?

@@ -5,6 +5,7 @@ pub(super) mod constraints;
 mod convert;
 mod history;
 mod inherited;
+mod listeners;
 pub(super) mod loopback;
 pub(super) mod move_data;
 pub(super) mod moves;

@@ -73,6 +73,7 @@ pub(super) fn write(context: &VerbContext<'_>, spec: &MemberSpec, state: &str) -
     }
     let note = restart_note(context, spec, &written.actions, &content);
     written.notes.extend(note);
+    written.notes.extend(history::note(context, &content));
     written.notes.extend(inherited::note(context, spec, &content));
     Ok(written)
 }
@@ -237,15 +238,13 @@ fn extra_settings(
     let runs = status.and_then(|status| Version::parse(&status.version));
     let changes_version =
         runs.is_some() && runs.map(Version::series) != version.map(Version::series);
-    let is_blank = |m: &MemberSpec| {
-        context.observed.installation_on_host(&m.host).is_none_or(|found| found.is_blank())
-    };
-    let is_new_cluster =
-        state == "new" || context.call.run.checked.restores_data() && members.clone().all(is_blank);
-    if is_built_in {
-        extra.extend(history::default_retention(context, spec, &extra, is_new_cluster));
+    let is_restored = history::is_restored_from_nothing(context);
+    if is_built_in && is_restored {
+        extra.extend(history::restored_retention(context, &extra).unwrap_or_default());
+    } else if is_built_in {
+        extra.extend(history::default_retention(context, spec, &extra, state == "new"));
     }
-    let gets_on = is_new_cluster || changes_version;
+    let gets_on = state == "new" || is_restored || changes_version;
     if !has_own && (gets_on || members.any(|member| is_on(member) == Some(true))) {
         // The version of a package that isn't installed yet is unknown.
         extra.extend(version.and_then(spelling::corruption_check));

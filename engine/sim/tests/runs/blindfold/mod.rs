@@ -5,6 +5,7 @@
 //! `DRAWS=5000` draws that many, and `DRAW=N` shows both screens of one.
 
 mod judge;
+mod proxy;
 pub mod world;
 
 use std::collections::{BTreeMap, BTreeSet};

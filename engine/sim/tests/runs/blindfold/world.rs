@@ -17,6 +17,7 @@ use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{DatabasePair, KeptRun, Observe, SearchPlace, async_trait};
 use runbook_sim::{SimWorld, member_spec};
 
+use super::proxy;
 use crate::refusals::cluster_states::host;
 
 /// The second name of a host, in an inventory that has the host twice.
@@ -63,6 +64,8 @@ pub enum Blindfold {
     OnlyHostWithClientPort(usize),
     /// Like `OnlyHost`, and the other members want a password, which they don't get over HTTP.
     OnlyHostWithPassword(usize),
+    /// Like `OnlyHost`, and the peer URLs lead through a TCP proxy, which accepts every connection.
+    OnlyHostBehindProxy(usize),
     /// The inventory has a blank host under this member's name, instead of the member's host.
     Namesake(usize),
 }
@@ -74,6 +77,7 @@ impl Blindfold {
         let outsider = (host(members + 1), members + 1);
         match self {
             Self::OnlyHost(only)
+            | Self::OnlyHostBehindProxy(only)
             | Self::OnlyHostWithClientPort(only)
             | Self::OnlyHostWithPassword(only) => all.retain(|(_, n)| *n == only),
             Self::Namesake(n) => all[n - 1].1 = BLANK_HOST,
@@ -155,6 +159,10 @@ impl Blindfolded {
             | Blindfold::OnlyHostWithClientPort(_)
             | Blindfold::OnlyHostWithPassword(_)
             | Blindfold::WithoutHost(_) => self.add_next_start(name, facts),
+            Blindfold::OnlyHostBehindProxy(_) => {
+                self.add_next_start(name, facts);
+                proxy::add_to_host(facts);
+            }
             Blindfold::NoSudo => hide_from_user(facts),
             Blindfold::MissingTools => {
                 facts.tools.clear();
@@ -277,6 +285,7 @@ impl Observe for Blindfolded {
             Blindfold::ClientPortsClosed => silent(SilentCause::NoRoute),
             Blindfold::NoRoute(n) if host(n) == spec.host => silent(SilentCause::HostUnreachable),
             Blindfold::NoPassword => without_password(probe),
+            Blindfold::OnlyHostBehindProxy(_) => proxy::in_answer(probe),
             _ => probe,
         }
     }
@@ -297,7 +306,7 @@ impl Observe for Blindfolded {
     async fn outsider(&self, spec: &MemberSpec, query: MemberQuery) -> Option<MemberProbe> {
         let probe = self.world.outsider(spec, query).await;
         match self.blindfold {
-            Blindfold::NoClientCertificate => None,
+            Blindfold::NoClientCertificate | Blindfold::OnlyHostBehindProxy(_) => None,
             Blindfold::ClientPortsClosed | Blindfold::OnlyHostWithClientPort(_) => {
                 Some(silent(SilentCause::Refused))
             }
@@ -318,6 +327,9 @@ impl Observe for Blindfolded {
                 Err("Permission denied".to_owned())
             }
             Blindfold::EvidenceTimesOut(n) if host(n) == spec.host => Err(timeout(n).to_string()),
+            Blindfold::OnlyHostBehindProxy(_) => {
+                self.world.stored_data(spec, query).await.map(proxy::on_disk)
+            }
             _ => self.world.stored_data(&self.real_spec(spec), query).await,
         }
     }
@@ -341,7 +353,11 @@ impl Observe for Blindfolded {
     }
 
     async fn snapshot(&self, path: &SnapshotName, sha256: Option<&str>) -> SnapshotFacts {
-        self.world.snapshot(path, sha256).await
+        let mut facts = self.world.snapshot(path, sha256).await;
+        if matches!(self.blindfold, Blindfold::OnlyHostBehindProxy(_)) {
+            proxy::add_to_list(&mut facts.members);
+        }
+        facts
     }
 
     async fn keys(

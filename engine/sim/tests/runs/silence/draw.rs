@@ -96,7 +96,11 @@ impl Draw {
         if request.is_some_and(|shipped| shipped.name == "preflight") {
             kinds.retain(|kind| kind.hosts(members) == Blindfold::None.hosts(members));
         }
-        Self { start, members, damages, request, withheld: kinds[below(kinds.len())] }
+        let withheld = match kinds[below(kinds.len())] {
+            Blindfold::OnlyHost(n) if below(2) == 0 => Blindfold::OnlyHostBehindProxy(n),
+            kind => kind,
+        };
+        Self { start, members, damages, request, withheld }
     }
 
     /// Every small outage in which the inventory has only the first host. Random draws rarely list
@@ -110,6 +114,7 @@ impl Draw {
             Blindfold::OnlyHost(1),
             Blindfold::OnlyHostWithClientPort(1),
             Blindfold::OnlyHostWithPassword(1),
+            Blindfold::OnlyHostBehindProxy(1),
         ];
 
         let mut all = Vec::new();

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use runbook_backups::BackupError;
+use runbook_model::units::bytes;
 use runbook_snapshot::VerifyError;
 
 use crate::etcd::credentials::CredentialsError;
@@ -32,6 +33,12 @@ pub enum SaveError {
         /// The announced size; zero if nothing was received.
         total: u64,
     },
+    #[error(
+        "the snapshot of `{member}` was given up, because its database would soon have reached its quota of {}. etcd reuses no free space while it sends a snapshot, and the database has grown by {} meanwhile",
+        bytes(*quota),
+        bytes(*growth)
+    )]
+    NearQuota { member: String, growth: u64, quota: u64 },
     #[error("cannot {doing} `{}`: {source}", path.display())]
     File { doing: &'static str, path: PathBuf, source: std::io::Error },
     /// The received file isn't a valid snapshot.
@@ -63,6 +70,9 @@ impl SaveError {
             }
             SaveError::Stalled { .. } => {
                 "try another member, or find out why this one or the network is so slow"
+            }
+            SaveError::NearQuota { .. } => {
+                "raise the quota with `set-quota.etcdrb`, or take the backup over a faster link, such as on the member's own host"
             }
             SaveError::File { .. } => {
                 "check that the directory exists, is writable and has enough free space"

@@ -10,7 +10,9 @@ mod remote_span;
 mod source;
 mod store;
 mod stream;
+mod watch;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +33,7 @@ pub use file_copy::DatabaseFile;
 use part_file::PartFile;
 use proof::{Arrived, prove};
 pub(super) use source::temporary_snapshot;
-use source::{Contact, Delivery, Source};
+use source::{Contact, Received, Source};
 use store::{Place, reuse_existing, store};
 
 /// Time for connecting, and for each call except the stream and HashKV.
@@ -47,6 +49,8 @@ pub struct SourceCluster {
     pub inventory: Option<String>,
     pub machines: Vec<String>,
     pub has_v2_keys: bool,
+    /// See [`runbook_backups::BackupNotes`].
+    pub compaction: Option<BTreeMap<String, String>>,
     pub cas: Vec<String>,
     pub secrets: Option<SealedSecrets>,
     /// None if nothing is known about the cluster's keys.
@@ -106,6 +110,8 @@ pub struct Shortcuts {
     pub hash: Option<HashKv>,
     /// Replaces the stream on a slow link.
     pub file: Option<Arc<dyn DatabaseFile>>,
+    /// The quota that the member was started with. Before etcd 3.6, only its host knows that.
+    pub quota: Option<u64>,
 }
 
 /// Called with the bytes received and the total, after each chunk.
@@ -154,6 +160,7 @@ pub async fn save_snapshot<F: Forward>(
             Sharing::Shared
         },
         idle: destination.idle,
+        streams: Arc::default(),
     };
     let mut contact = source.contact().await?;
     let taking = take(&source, &mut contact, destination, shortcuts, progress);
@@ -208,14 +215,13 @@ async fn take<F: Forward>(
             Arrived::Verified(Box::new(disk.verified)),
         )
     } else {
-        let part = PartFile::create(destination.path)?;
-        part.check_room(contact.database_size())?;
-        match source.deliver(contact, &shortcuts).await? {
-            Delivery::Stream(stream) => {
-                let digest = stream.receive(&part, progress).await?;
+        let create = || PartFile::create(destination.path);
+        let (part, received) = source.receive(contact, &shortcuts, create, progress).await?;
+        match received {
+            Received::Stream(digest) => {
                 (keep_if_held(part, digest.clone()), Arrived::Hashed(digest))
             }
-            Delivery::Copy(copy) => {
+            Received::Copy(copy) => {
                 return Ok(Taken {
                     part: keep_if_held(part.filled_with(copy.file).await?, copy.digest),
                     snapshot: copy.snapshot,

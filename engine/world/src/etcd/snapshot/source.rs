@@ -9,17 +9,19 @@
 //! compaction at the newest revision. Pods always use the plain stream.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use etcd_client::{Client, StatusResponse};
 use runbook_backups::TemporaryFile;
 use runbook_model::cluster::HashKv;
 use runbook_model::host::MemberSpec;
+use runbook_snapshot::StreamDigest;
 use tokio::time::timeout;
 
 use super::file_copy::{CopyError, FileCopy, MIN_COPIED_BYTES, ProvenCopy};
 use super::part_file::PartFile;
 use super::stream::SnapshotStream;
+use super::watch::{Danger, Limits};
 use super::{CALL_LIMIT, DatabaseFile, SaveError, Shortcuts, TransferProgress};
 use crate::etcd::connection::MemberConnection;
 use crate::etcd::credentials::Credentials;
@@ -30,6 +32,8 @@ use crate::etcd::route::{Forward, Routes, Sharing};
 /// [`SAMPLE_LIMIT`]. That is about 100 Mbit/s; on a faster link, gzip would soon be the bottleneck.
 const SAMPLE_BYTES: usize = 3 << 20;
 const SAMPLE_LIMIT: Duration = Duration::from_millis(250);
+/// Enough for the largest databases.
+const DEFRAGMENTATION_LIMIT: Duration = Duration::from_mins(10);
 
 /// The member that a snapshot is taken from.
 pub(super) struct Source<'a, F> {
@@ -39,6 +43,8 @@ pub(super) struct Source<'a, F> {
     pub sharing: Sharing,
     /// How long the stream may stall.
     pub idle: Duration,
+    /// Each open stream has a clone.
+    pub streams: Arc<()>,
 }
 
 /// A connection, and what the member said on it before its snapshot.
@@ -57,7 +63,13 @@ impl Contact {
     }
 }
 
-pub(super) enum Delivery {
+pub(super) enum Received {
+    /// It is in the part file.
+    Stream(StreamDigest),
+    Copy(Box<ProvenCopy>),
+}
+
+enum Delivery {
     /// It is still to be received.
     Stream(Box<SnapshotStream>),
     Copy(Box<ProvenCopy>),
@@ -77,27 +89,87 @@ impl<F: Forward> Source<'_, F> {
                 let asking = self.routes.reusing(spec, credentials, CALL_LIMIT, ask_status);
                 Box::pin(asking).await
             }
-            Sharing::Alone => {
-                let connecting =
-                    self.routes.connect_as(Sharing::Alone, spec, credentials, CALL_LIMIT);
-                match Box::pin(connecting).await {
-                    Ok(connection) => Box::pin(ask_status(connection)).await,
-                    Err(error) => Err(CallError::from(error)),
-                }
-            }
+            Sharing::Alone => match self.connect_alone().await {
+                Ok(connection) => Box::pin(ask_status(connection)).await,
+                Err(error) => Err(error),
+            },
         };
         contact.map_err(|source| SaveError::Call { member: spec.name.clone(), source })
     }
 
+    pub async fn connect_alone(&self) -> Result<MemberConnection, CallError> {
+        let connecting =
+            self.routes.connect_as(Sharing::Alone, self.spec, self.credentials, CALL_LIMIT);
+        Ok(Box::pin(connecting).await?)
+    }
+
+    pub fn has_open_stream(&self) -> bool {
+        Arc::strong_count(&self.streams) > 1
+    }
+
+    /// Receives the snapshot while the member is watched. Replaces `contact` if it has to be taken again.
+    pub async fn receive(
+        &self,
+        contact: &mut Contact,
+        shortcuts: &Shortcuts,
+        create: impl Fn() -> Result<PartFile, SaveError>,
+        progress: TransferProgress<'_>,
+    ) -> Result<(PartFile, Received), SaveError> {
+        let mut minds_freezes = true;
+        loop {
+            let part = create()?;
+            part.check_room(contact.database_size())?;
+            let reported = u64::try_from(contact.status.db_size_quota()).ok();
+            let quota = reported.filter(|quota| *quota > 0).or(shortcuts.quota);
+            let limits = Limits { size: contact.database_size(), quota, minds_freezes };
+            let receiving = Box::pin(async {
+                Ok::<_, SaveError>(match self.deliver(contact, shortcuts).await? {
+                    Delivery::Stream(stream) => {
+                        Received::Stream(stream.receive(&part, progress).await?)
+                    }
+                    Delivery::Copy(copy) => Received::Copy(copy),
+                })
+            });
+            let ended = tokio::select! {
+                received = receiving => Ok(received?),
+                danger = Box::pin(self.watch(limits)) => Err(danger),
+            };
+
+            match ended {
+                Ok(received) => return Ok((part, received)),
+                Err(Danger::NearQuota { growth, quota }) => {
+                    let member = self.spec.name.clone();
+                    return Err(SaveError::NearQuota { member, growth, quota });
+                }
+                Err(Danger::Frozen { size }) => {
+                    *contact = self.contact_after_freeze().await?;
+                    // A member that hasn't shrunk was slow for another reason, and needs its backup most.
+                    minds_freezes = contact.database_size() < size;
+                }
+            }
+        }
+    }
+
+    async fn contact_after_freeze(&self) -> Result<Contact, SaveError> {
+        let began = Instant::now();
+        loop {
+            match self.contact().await {
+                Err(SaveError::Call { source: CallError::Timeout { .. }, .. })
+                    if began.elapsed() < DEFRAGMENTATION_LIMIT => {}
+                other => return other,
+            }
+        }
+    }
+
     /// Replaces `contact` if the snapshot has to be taken a second time.
-    pub async fn deliver(
+    async fn deliver(
         &self,
         contact: &mut Contact,
         shortcuts: &Shortcuts,
     ) -> Result<Delivery, SaveError> {
         // On a fast link, the whole window may have arrived by the time that the stream is open.
         let sample = contact.connection.receives(SAMPLE_BYTES);
-        let stream = SnapshotStream::open(&contact.connection, self.spec, self.idle).await?;
+        let stream = self.open(&contact.connection).await?;
         let Some(file) = &shortcuts.file else {
             return Ok(Delivery::Stream(Box::new(stream)));
         };
@@ -115,8 +187,12 @@ impl<F: Forward> Source<'_, F> {
 
         // Minutes may have passed, and the member may have restarted.
         *contact = self.contact().await?;
-        let stream = SnapshotStream::open(&contact.connection, self.spec, self.idle).await?;
+        let stream = self.open(&contact.connection).await?;
         Ok(Delivery::Stream(Box::new(stream)))
+    }
+
+    async fn open(&self, connection: &MemberConnection) -> Result<SnapshotStream, SaveError> {
+        SnapshotStream::open(connection, self.spec, self.idle, Arc::clone(&self.streams)).await
     }
 
     async fn copy(
@@ -131,7 +207,7 @@ impl<F: Forward> Source<'_, F> {
         let narrow = Box::pin(wide.narrow(opened, self.spec, CALL_LIMIT)).await;
         let connection = &narrow.map_err(|_| CopyError::NoConnection)?;
 
-        let mut stream = SnapshotStream::open(connection, self.spec, self.idle).await?;
+        let mut stream = self.open(connection).await?;
         let (start, head) = stream.read_head().await?.ok_or(CopyError::OtherStream)?;
         let copy = FileCopy {
             connection,
@@ -155,14 +231,20 @@ pub(in crate::etcd) async fn temporary_snapshot<F: Forward>(
     shortcuts: Shortcuts,
     progress: TransferProgress<'_>,
 ) -> Result<TemporaryFile, SaveError> {
-    let source = Source { routes, spec, credentials, sharing: Sharing::Alone, idle };
-    let mut contact = source.contact().await?;
-    let stream = match Box::pin(source.deliver(&mut contact, &shortcuts)).await? {
-        Delivery::Stream(stream) => stream,
-        Delivery::Copy(copy) => return Ok(copy.file),
+    let source = Source {
+        routes,
+        spec,
+        credentials,
+        sharing: Sharing::Alone,
+        idle,
+        streams: Arc::default(),
     };
-    let part = PartFile::Temporary(TemporaryFile::create()?);
-    stream.receive(&part, progress).await?;
+    let mut contact = source.contact().await?;
+    let create = || Ok(PartFile::Temporary(TemporaryFile::create()?));
+    let (part, received) = source.receive(&mut contact, &shortcuts, create, progress).await?;
+    if let Received::Copy(copy) = received {
+        return Ok(copy.file);
+    }
     match part {
         PartFile::Temporary(file) => Ok(file),
         PartFile::Named(_) | PartFile::Fetched(_) => {

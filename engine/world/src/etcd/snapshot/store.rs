@@ -126,6 +126,7 @@ fn describe(
             name: spec.cluster.clone(),
             keep: destination.keys.keep.clone(),
             unbroken_since,
+            compaction: source.compaction.clone(),
             ..BackupNotes::default()
         }),
         was_restored: source.receipts.iter().any(is_own),

@@ -1,6 +1,7 @@
 //! Receives a member's snapshot through etcd's API.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_client::{SnapshotResponse, SnapshotStreaming};
@@ -24,6 +25,8 @@ pub(super) struct SnapshotStream {
     done: u64,
     /// Zero until a message has arrived.
     total: u64,
+    /// Shows the member's watch that the stream is open.
+    _mark: Arc<()>,
 }
 
 impl SnapshotStream {
@@ -32,6 +35,7 @@ impl SnapshotStream {
         connection: &MemberConnection,
         spec: &MemberSpec,
         idle: Duration,
+        mark: Arc<()>,
     ) -> Result<Self, SaveError> {
         let opening =
             connection.call("snapshot", idle, |mut client| async move { client.snapshot().await });
@@ -45,6 +49,7 @@ impl SnapshotStream {
             messages,
             done: 0,
             total: 0,
+            _mark: mark,
         })
     }
 
@@ -90,6 +95,7 @@ impl SnapshotStream {
             progress(self.done, self.total);
             output.push(message).await.map_err(write_error)?;
         }
+        drop(self);
         let (file, digest) = output.finish().await.map_err(write_error)?;
         if matches!(part, PartFile::Named(_)) {
             tokio::fs::File::from_std(file).sync_all().await.map_err(write_error)?;

@@ -27,6 +27,9 @@ use super::replayer::Replayer;
 use crate::etcd::DiskSnapshot;
 use crate::real::world::RealWorld;
 
+/// etcd allocates WAL files of 64 MB ahead: two for the replay, and one for the running member.
+const WAL_ROOM: u64 = 3 * 64_000_000;
+
 /// What `save-snapshot ... from disk` works with.
 #[derive(Clone, Copy)]
 pub(crate) struct Recovery<'a> {
@@ -159,7 +162,11 @@ impl RealWorld {
         let own = own.map(|(own, snapshot)| (own.path.as_str(), sha256_of(snapshot, own.size)));
         let to_send = here.filter(|_| own.is_none()).unwrap_or(Path::new("/dev/null"));
         let to_send = tokio::fs::File::open(to_send).await?;
+        // A full disk would stop a member that runs there. Otherwise, the replay is worth a try.
+        let size = base.snapshot.as_ref().map_or(0, |found| found.verified.report().size);
+        let is_idle = self.state.seen_members.is_idle(&spec.host);
         let replay = Replay {
+            room_bytes: if is_idle { 0 } else { 2 * (size + log.len() as u64) + WAL_ROOM },
             etcd: &tools.etcd,
             tool: &tools.restore,
             log_bytes: log.len() as u64,

@@ -80,6 +80,10 @@ impl Observe for RealWorld {
         Some(Box::pin(member_probe(&routes, spec, &credentials, query)).await)
     }
 
+    async fn answers_peers(&self, spec: &MemberSpec) -> bool {
+        self.members.answers_peers(spec).await
+    }
+
     async fn votes(&self, cluster: &ClusterView, reading: VoteReading) -> Votes {
         self.read_votes(cluster, reading).await
     }

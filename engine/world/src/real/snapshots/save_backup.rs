@@ -139,6 +139,7 @@ impl OrderExecutor<'_> {
         let shortcuts = Shortcuts {
             on_disk: Box::pin(self.world.known_database(spec)).await,
             file: self.world.member_file(spec),
+            quota: self.world.state.seen_members.quota(&spec.host),
             ..Shortcuts::default()
         };
         let mut report = self.world.stream_meter(&spec.host);

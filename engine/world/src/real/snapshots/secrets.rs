@@ -8,6 +8,7 @@ use runbook_model::facts::{FileQuery, ProbeRequest, sha256};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_coverage::{Omission, PlannedKeys, SecretsKey, UnreadFile};
 use runbook_model::kubernetes_keys::{KEY_FILE_LIMIT, KEYS_DIR, path_on_host};
+use runbook_model::snapshot::key_digests;
 use runbook_model::snapshot::{
     ENCRYPTION_FILE, SavedSecrets, SecretKinds, SecretSources, TOKEN_FILE,
 };
@@ -15,6 +16,7 @@ use runbook_model::snapshot_name::SnapshotName;
 use runbook_pki::store::transfer::{read_all, write_all};
 use runbook_pki::{PkiError, hide_from_git, inspect};
 use runbook_run::world::Observe as _;
+use runbook_text::file::{add_to_gitignore, ignore_in_git};
 use secrecy::{ExposeSecret as _, SecretString};
 
 use crate::etcd::CollectedKeys;
@@ -189,10 +191,15 @@ pub(crate) fn describe(
 ) -> Option<Result<SavedSecrets, String>> {
     let digest = |text: &SecretString| sha256(text.expose_secret().as_bytes());
     let client = |files: &SecretFiles| inspect(files.get("client.crt")?.expose_secret()).ok();
-    Some(open(manifest, keys)?.map(|files| SavedSecrets {
-        client_name: client(&files).and_then(|found| found.common_name),
-        client_not_after: client(&files).map(|found| found.not_after),
-        files: files.iter().map(|(name, text)| (name.clone(), digest(text))).collect(),
+    Some(open(manifest, keys)?.map(|files| {
+        SavedSecrets {
+            client_name: client(&files).and_then(|found| found.common_name),
+            client_not_after: client(&files).map(|found| found.not_after),
+            encryption_keys: (files.get(ENCRYPTION_FILE))
+                .and_then(|text| key_digests(text.expose_secret()))
+                .unwrap_or_default(),
+            files: files.iter().map(|(name, text)| (name.clone(), digest(text))).collect(),
+        }
     }))
 }
 
@@ -214,12 +221,14 @@ pub(crate) fn restore(
     let written = write_all(dir, aside, &files);
     // Even a write that fails may have written keys.
     let hidden = [dir, aside].into_iter().try_for_each(hide_from_git);
-    if names.iter().any(|name| path_on_host(name).is_some()) {
-        // Kubernetes' keys may have any names.
-        for keys in [dir.join(KEYS_DIR), aside.join(KEYS_DIR)] {
-            runbook_text::file::ignore_in_git(&keys, &["*"])
-                .map_err(|error| format!("cannot write to `{}`: {error}", keys.display()))?;
-        }
+    // A backup's secrets may have any names, so those without a usual ending are listed.
+    let is_covered = |name: &&str| [".key", ".crt", ".csr"].iter().any(|end| name.ends_with(end));
+    let others = names.iter().map(String::as_str).filter(|name| path_on_host(name).is_none());
+    let others: Vec<_> = others.filter(|name| !is_covered(name)).collect();
+    for dir in [dir, aside] {
+        ignore_in_git(&dir.join(KEYS_DIR), &["*"])
+            .and_then(|()| add_to_gitignore(dir, &others))
+            .map_err(|error| format!("cannot write to `{}`: {error}", dir.display()))?;
     }
     written
         .and_then(|changed| hidden.map(|()| changed))

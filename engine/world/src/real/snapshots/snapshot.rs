@@ -46,7 +46,11 @@ impl RealWorld {
 
     /// A new snapshot of a member, in a file without a name. It may not be verified.
     pub async fn temporary_snapshot(&self, spec: &MemberSpec) -> Result<TemporaryFile, SaveError> {
-        let shortcuts = Shortcuts { file: self.member_file(spec), ..Shortcuts::default() };
+        let shortcuts = Shortcuts {
+            file: self.member_file(spec),
+            quota: self.state.seen_members.quota(&spec.host),
+            ..Shortcuts::default()
+        };
         let mut report = self.stream_meter(&spec.host);
         self.members.temporary_snapshot(spec, SNAPSHOT_IDLE_LIMIT, shortcuts, &mut report).await
     }
@@ -223,6 +227,7 @@ pub(crate) fn source(manifest: Manifest, settings: &WorldSettings) -> SnapshotSo
         secrets: super::secrets::describe(&manifest, &settings.backup_keys),
         coverage: manifest.key_coverage(&settings.backup_keys),
         has_node_keys: manifest.has_node_keys(),
+        compaction: manifest.notes.and_then(|notes| notes.compaction),
         cas: manifest.cas,
         cluster: manifest.cluster,
         cluster_id: manifest.cluster_id,
@@ -316,6 +321,7 @@ pub(crate) fn facts(
         facts.revision = database.revision;
         facts.slack = report.size.saturating_sub(database.total_size);
         facts.key_places = runbook_backups::key_places(database);
+        facts.secrets_keys.clone_from(&database.encrypted_values.file_keys);
         facts.has_leases = database.leases > 0;
         facts.total_keys = database.total_key;
         facts.live_keys = database.readable_keys();

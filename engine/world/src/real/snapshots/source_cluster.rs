@@ -6,9 +6,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
+use runbook_etcd::Settings;
+use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::facts::{DataDirOrigin, HostFacts};
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::snapshot::machine_fingerprint;
+use runbook_model::installation::Installation;
+use runbook_model::snapshot::{COMPACTION_FLAGS, machine_fingerprint};
+use runbook_model::view::View;
 
 use crate::etcd::SourceCluster;
 use crate::real::world::RealWorld;
@@ -23,12 +27,33 @@ struct SeenMember {
     has_v2_keys: bool,
     receipt: Option<DataDirOrigin>,
     running_since: Option<i64>,
+    /// Those of its process, if it runs and they can be read.
+    settings: Option<Settings>,
+    /// No etcd runs on its host.
+    is_idle: bool,
 }
 
 impl SeenMembers {
     pub(crate) fn contains(&self, host: &HostName) -> bool {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.contains_key(host)
+    }
+
+    /// The quota that a running member was started with.
+    pub(crate) fn quota(&self, host: &HostName) -> Option<u64> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let set = all.get(host)?.settings.as_ref()?.get("quota-backend-bytes");
+        match set.map_or(Ok(0), str::parse) {
+            Ok(0) => Some(DEFAULT_QUOTA),
+            // A negative quota turns the limit off.
+            other => other.ok(),
+        }
+    }
+
+    /// Whether a host is known to run no etcd.
+    pub(crate) fn is_idle(&self, host: &HostName) -> bool {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.get(host).is_some_and(|seen| seen.is_idle)
     }
 
     pub(crate) fn record(&self, spec: &MemberSpec, facts: &HostFacts) {
@@ -38,11 +63,22 @@ impl SeenMembers {
         seen.has_v2_keys = facts.has_v2_keys.unwrap_or(seen.has_v2_keys);
         if facts.services.contains_key(&spec.unit) {
             seen.running_since = running_since(spec, facts);
+            seen.is_idle = facts.etcd_processes.is_empty();
+            let installation = Installation::new(spec, facts, &View::default());
+            seen.settings = installation.running_settings().cloned();
+        }
+        if let Some(pod) = &facts.pod {
+            seen.settings = Some(pod.etcd.settings.clone());
         }
         if let Some(dir) = facts.data_dirs.get(&spec.data_dir) {
             seen.receipt.clone_from(&dir.origin);
         }
     }
+}
+
+fn compaction(settings: &Settings) -> BTreeMap<String, String> {
+    let set = |flag: &str| Some((flag.to_owned(), settings.get(flag)?.to_owned()));
+    COMPACTION_FLAGS.into_iter().filter_map(set).collect()
 }
 
 /// Rounds up. A host says how old the process is, so its clock doesn't matter. For a pod, there is
@@ -70,6 +106,10 @@ impl RealWorld {
             cas: cas.map(|ca| ca.fingerprint.clone()).collect(),
             name: settings.backup_names.get(&spec.cluster).cloned(),
             inventory: settings.inventory.clone(),
+            compaction: seen
+                .get(&spec.host)
+                .and_then(|seen| seen.settings.as_ref())
+                .map(compaction),
             ..SourceCluster::default()
         };
         for member in self.specs.values().filter(|m| m.cluster == spec.cluster) {

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use runbook_backups::TemporaryFile;
 use runbook_model::action::{DownloadSource, Outcome};
-use runbook_run::world::Progress;
 use runbook_snapshot::without_prefix;
 use runbook_text::file::{dir_of, sync_dir_of};
 use tempfile::NamedTempFile;
@@ -25,12 +24,7 @@ impl OrderExecutor<'_> {
         match tokio::task::spawn_blocking(move || store(&fetched.path(), &source, dest.as_ref()))
             .await
         {
-            Ok(Ok(note)) => {
-                if let Some(note) = note {
-                    let _ = self.progress.send(Progress::Warning(note));
-                }
-                Outcome::Done { changed: true }
-            }
+            Ok(Ok(())) => Outcome::Done { changed: true },
             Ok(Err(why)) => failed(why),
             Err(error) => failed(error.to_string()),
         }
@@ -50,33 +44,29 @@ impl OrderExecutor<'_> {
     }
 }
 
-/// Returns what the operator has to know. The plan has made sure that `dest` is new, so only an
-/// earlier attempt is replaced.
-fn store(fetched: &Path, source: &DownloadSource, dest: &Path) -> Result<Option<String>, String> {
+/// The plan has made sure that `dest` is new, so only an earlier attempt is replaced.
+fn store(fetched: &Path, source: &DownloadSource, dest: &Path) -> Result<(), String> {
     let unwritable = |error| format!("cannot write `{}`: {error}", dest.display());
     runbook_backups::create_dir(dir_of(dest))
         .map_err(|error| format!("{error}: {}", error.help()))?;
     let mut part = NamedTempFile::new_in(dir_of(dest)).map_err(unwritable)?;
-    let note = match source {
+    match source {
         DownloadSource::File(_) => {
             File::open(fetched)
                 .and_then(|mut file| std::io::copy(&mut file, &mut part))
                 .map_err(unwritable)?;
-            None
         }
         DownloadSource::SnapshotWithout(prefix) => {
             let count = without_prefix(fetched, &prefix.0, part.as_file());
-            Some(match count.map_err(|error| format!("{error}: {}", error.help()))? {
-                0 => format!("no key starts with `{prefix}`, so the copy has every key"),
-                1 => format!("the copy leaves out 1 key under `{prefix}`, in all revisions"),
-                count => {
-                    format!("the copy leaves out {count} keys under `{prefix}`, in all revisions")
-                }
-            })
+            if count.map_err(|error| format!("{error}: {}", error.help()))? == 0 {
+                return Err(format!(
+                    "no key starts with `{prefix}`, so the copy would have every key, and wasn't saved: check the prefix, such as its leading slash"
+                ));
+            }
         }
-    };
+    }
     part.as_file().sync_all().map_err(unwritable)?;
     part.persist(dest).map_err(|failure| unwritable(failure.error))?;
     sync_dir_of(dest).map_err(unwritable)?;
-    Ok(note)
+    Ok(())
 }
