@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use runbook_model::host::{MemberSpec, Scheme};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::timeout;
 
 use super::members::Members;
@@ -36,8 +36,9 @@ impl<F: Forward> Members<F> {
         }
 
         stream.write_all(b"GET /version HTTP/1.0\r\n\r\n").await.ok()?;
-        let mut answer = String::new();
-        stream.take(MAX_ANSWER_BYTES).read_to_string(&mut answer).await.ok()?;
-        Some(answer.contains("\"etcdserver\""))
+        // etcd keeps the connection open after the JSON object that it answers with.
+        let mut answer = Vec::new();
+        BufReader::new(stream.take(MAX_ANSWER_BYTES)).read_until(b'}', &mut answer).await.ok()?;
+        Some(String::from_utf8_lossy(&answer).contains("\"etcdserver\""))
     }
 }

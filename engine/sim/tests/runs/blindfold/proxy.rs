@@ -19,10 +19,12 @@ pub fn add_to_list(members: &mut [Member]) {
 }
 
 pub fn add_to_host(facts: &mut HostFacts) {
-    for next in facts.services.values_mut().filter_map(|unit| unit.next_start.as_mut()) {
+    let units = facts.services.values_mut().filter_map(|unit| unit.next_start.as_mut());
+    let running = facts.etcd_processes.iter_mut().map(|process| &mut process.settings);
+    for settings in units.map(|next| &mut next.settings).chain(running) {
         for flag in ["initial-cluster", "initial-advertise-peer-urls"] {
-            let urls = through_proxy(next.settings.value(flag));
-            next.settings.set(flag, &urls, "etcd.conf");
+            let urls = through_proxy(settings.value(flag));
+            settings.set(flag, &urls, "etcd.conf");
         }
     }
     for (endpoint, result) in &mut facts.endpoints {
