@@ -16,7 +16,9 @@ use crate::support::Sandbox;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// Options of other programs that texts mention.
-const FOREIGN_OPTIONS: [&str; 50] = [
+const FOREIGN_OPTIONS: [&str; 52] = [
+    "--encryption-provider-config",
+    "--etcd-servers-overrides",
     "--kubernetes-version",
     "--apiserver-advertise-address",
     "--apiserver-cert-extra-sans",

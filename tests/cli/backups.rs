@@ -100,7 +100,8 @@ fn restores_the_latest_backup() {
 
     // A saved plan restores what was reviewed, not a later backup.
     cluster.succeeds(&["plan", "restore.etcdrb", "-i", "3.inv", "-o", "restore.plan"]);
-    cluster.succeeds(&["exec", "backup.etcdrb", "-i", "3.inv"]);
+    let leaderless = cluster.sandbox.runbook(&["exec", "backup.etcdrb", "-i", "3.inv"]);
+    assert_eq!(leaderless.code, 2, "{}", leaderless.stdout);
     let quiet = cluster.succeeds(&["exec", "restore.plan", "--yes", "-q"]);
     quiet.assert_stderr(0, &["using ", &ids[0], "to the backup of ", "revisions are lost"]);
     assert_eq!(value(&cluster, "key"), "second");

@@ -195,6 +195,49 @@ fn a_deploy_after_the_disaster_is_refused_and_can_be_corrected() {
 
 #[runbook_test::needs(server)]
 #[test]
+fn data_that_a_deployment_gave_up_is_no_loss() {
+    let cluster = LocalCluster::new(1, 1);
+    cluster.etcdctl(&["put", "/old", "1"]);
+    exec(&cluster, "backup -i 1.inv").assert_stderr(0, &[]);
+    cluster.kill(1);
+    fs::remove_dir_all(cluster.sandbox.path().join("e1")).unwrap();
+    exec(&cluster, "deploy -i 1.inv --override discard-data --reason test").assert_stderr(0, &[]);
+
+    // As long as the new cluster is empty, the override may have been a mistake.
+    exec(&cluster, "backup -i 1.inv").assert_stderr(0, &[]);
+    run(&cluster, "backups get latest -o a.db -i 1.inv").assert_stderr(10, &["has no keys"]);
+    exec(&cluster, &format!("restore -i 1.inv {OVER_LIVE}")).assert_stderr(10, &["has no keys"]);
+
+    cluster.etcdctl(&["put", "/new", "1"]);
+    exec(&cluster, "backup -i 1.inv").assert_stderr(0, &[]);
+    run(&cluster, "status -i 1.inv").assert_stderr(0, &[]);
+    exec(&cluster, &format!("restore -i 1.inv {OVER_LIVE}")).assert_stderr(0, &[]);
+    assert_eq!(keys(&cluster), "/new");
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_bare_snapshot_of_another_cluster_needs_its_override() {
+    let [production, staging] = [(); 2].map(|()| LocalCluster::new(1, 1));
+    production.etcdctl(&["put", "/production", "1"]);
+    staging.etcdctl(&["put", "/staging", "1"]);
+    let file = staging.sandbox.path().join("bare.db").display().to_string();
+    production.etcdctl(&["snapshot", "save", &file]);
+
+    staging.kill(1);
+    let restore = "restore -i 1.inv -e snapshot=bare.db";
+    exec(&staging, restore).assert_stderr(3, &["other-cluster"]);
+    for _ in 0..2 {
+        exec(&staging, &format!("{restore} --override other-cluster {OVER_LIVE}"))
+            .assert_stderr(0, &[]);
+        assert_eq!(keys(&staging), "/production");
+        staging.etcdctl(&["put", "/staging", "2"]);
+    }
+    exec(&staging, restore).assert_stderr(3, &["again=true"]);
+}
+
+#[runbook_test::needs(server)]
+#[test]
 fn a_blank_host_gets_no_other_ca_than_its_peers() {
     let cluster = LocalCluster::new(3, 3);
     cluster.etcdctl(&["put", "/kept", "v"]);

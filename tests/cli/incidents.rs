@@ -221,7 +221,7 @@ fn rollback_starts_a_member_that_a_bad_setting_stopped() {
     let cluster = LocalCluster::new(3, 3);
     write_inventory(&cluster, "bad.inv", r#"etcd_extra={"ETCD_HEARTBEAT_INTERVAL": "abc"}"#);
     let patience = ["-e", "patience=10s"];
-    let quota = ["exec", "set-quota", "-i", "bad.inv", "--yes"];
+    let quota = ["exec", "set-quota", "-i", "bad.inv", "-e", "etcd_quota_bytes=3GiB", "--yes"];
     let failed = cluster.sandbox.runbook(&[&quota[..], &patience].concat());
     let text = format!("{}{}", failed.stdout, failed.stderr);
     assert_eq!(failed.code, 2, "{text}");

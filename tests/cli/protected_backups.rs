@@ -490,7 +490,8 @@ fn a_backup_without_the_key_of_secrets_is_saved_and_fails() {
     says(0, restore, LACK);
     says(2, "exec backup --yes -e to=own.db", "save the backup in the store");
     says(2, "exec backup --yes -e backup_secrets=false", LACK);
-    says(0, &format!("exec backup --yes {DECLINED}"), LACK);
+    let declined = ends_with(0, &cluster, &format!("exec backup --yes {DECLINED}"));
+    assert!(!declined.contains("lacks"), "{declined}");
 
     store("k8s:enc:kms:v2:vault:sealed");
     for line in ["exec backup --yes", "backups verify", restore] {

@@ -164,7 +164,7 @@ fn restores_the_same_snapshot_again_only_on_request() {
         &["already restored from this snapshot by run 2", "-e again=true"],
     );
     let unforced = cluster.sandbox.runbook(&exec("restore", "2.inv", &[]));
-    unforced.assert_stderr(0, &["Nothing to do", "written or deleted since stays"]);
+    unforced.assert_stderr(3, &["already restored from this snapshot", "-e again=true"]);
     assert_eq!(value(&cluster, "key"), "later");
     let again = cluster.sandbox.runbook(&[&restore[..], &["-e", "again=true"]].concat());
     again.assert_stderr(0, &[]);

@@ -145,6 +145,7 @@ fn a_borrowed_ca_key_is_never_written_and_its_successor_stays() {
 
     std::fs::write(&on_host, &key).unwrap();
     sandbox.runbook(&["resume", "last", "--yes"]).assert_stderr(3, &["give the new `ca.crt`"]);
+    sandbox.runbook(&["resume", "last", "--yes"]).assert_stderr(3, &["Drop the old CA"]);
     cluster.succeeds(&["resume", "last", "--yes"]);
     assert_eq!(cluster.voters().len(), 3);
     assert!(copies().iter().all(|path| path.contains("/e1/") || path.contains("/.local/")));

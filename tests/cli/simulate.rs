@@ -24,6 +24,7 @@ master1
 const ARGUMENTS: &[(&str, &[&[&str]])] = &[
     ("restore.etcdrb", &[&[], &["--override", "restore-over-live", "--reason", "a drill"]]),
     ("restore-keys.etcdrb", &[&["-e", "prefix=registry/ changed=overwrite extra=delete"]]),
+    ("set-quota.etcdrb", &[&["-e", "etcd_quota_bytes=4GiB"]]),
     ("scale-down.etcdrb", &[&["-e", "member=etcd3"]]),
     ("replace.etcdrb", &[&["-e", "member=etcd3"]]),
     ("maintain.etcdrb", &[&["-e", "compact=true", "-e", "keep=1", "-e", "reclaim=1B"]]),

@@ -162,6 +162,10 @@ fn replace_lost_ca(losses: &[&str]) {
         let rotate = ["exec", "rotate-ca", "-i", "3.inv", "-i", "own.inv", "--yes"];
         let paused = cluster.sandbox.runbook(&rotate);
         paused.assert_stderr(3, &["give the new `ca.crt`", "--yes"]);
+        cluster
+            .sandbox
+            .runbook(&["resume", "last", "--yes"])
+            .assert_stderr(3, &["Drop the old CA"]);
         assert!(trusted().contains(&before), "{lost}");
         cluster.succeeds(&["resume", "last", "--yes"]);
         assert!(!trusted().contains(&before), "{lost}");

@@ -101,6 +101,8 @@ pub enum BackupError {
     NoStore(PathBuf),
     #[error("`{}` would be on the wrong disk: `{}` lists `{}`, but nothing is mounted there", dir.display(), defined_in.display(), point.display())]
     NotMounted { dir: PathBuf, point: PathBuf, defined_in: PathBuf },
+    #[error("the latest backup is suspect: {why}")]
+    Suspect { why: String, choices: [String; 2] },
     #[error("there is no {which} in `{}`", store.display())]
     NotFound { which: String, store: PathBuf },
     #[error(transparent)]
@@ -275,6 +277,11 @@ impl BackupError {
             }
             Self::Unusable(_) => {
                 return format!("{BACKUPS} lists the others; `-e snapshot=FILE` restores any snapshot file")
+            }
+            Self::Suspect { choices: [earlier, latest], .. } => {
+                return format!(
+                    "name the one that you want; for a restore, that is `-e snapshot={earlier}`, or `-e snapshot={latest}`"
+                );
             }
             Self::NotFound { .. } => {
                 return format!(

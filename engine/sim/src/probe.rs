@@ -103,6 +103,7 @@ impl Model {
             facts.endpoints.insert(end.to_string(), seen);
         }
         facts.api_server = request.api_server.as_ref().map(|manifest| EtcdServers {
+            overrides: Default::default(),
             earlier_files: Vec::new(),
             files: Default::default(),
             source: manifest.clone(),

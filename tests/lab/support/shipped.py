@@ -27,7 +27,7 @@ def runbooks(lab, kind, *also):
         "recover-nospace": ([saved("nospace")], []),
         "rolling-restart": ([], ["restart-sick"]),
         "deploy": ([], ["blocked-peers"]),
-        "set-quota": ([], []),
+        "set-quota": (["etcd_quota_bytes=4GiB"], []),
         "convert": ([], []),
         "member-update": ([], []),
         "rotate-certs": (["force=true"], []),

@@ -30,6 +30,13 @@ impl Chosen {
     pub fn suspicion(&self) -> Option<String> {
         let earlier = self.fell_from.as_ref()?;
         let own = &self.backup.manifest;
+        if own.has_keys() == Some(false) && earlier.has_keys() == Some(true) {
+            return Some(format!(
+                "`{}` has no keys, but the earlier `{}` does: the cluster may have lost its data in between",
+                self.backup.id,
+                earlier.id()
+            ));
+        }
         if own.revision >= earlier.revision {
             return Some(format!(
                 "`{}` has another history than the earlier `{}`: the cluster has lost its data in between",
@@ -44,6 +51,39 @@ impl Chosen {
             earlier.id(),
             earlier.revision
         ))
+    }
+
+    /// For every command that restores or hands out the backup.
+    ///
+    /// # Errors
+    /// If it is suspect, and the operator has left the choice to `latest`.
+    pub fn check(&self, wanted: &Wanted) -> Result<(), BackupError> {
+        match (self.suspicion(), &self.fell_from) {
+            (Some(why), Some(earlier)) if wanted.is_latest() => {
+                Err(BackupError::Suspect { why, choices: [earlier.id(), self.backup.id.clone()] })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Manifest {
+    /// None for a backup of an early release.
+    fn has_keys(&self) -> Option<bool> {
+        Some(self.timeline.as_ref()?.witnesses.has_keys())
+    }
+}
+
+impl Listing {
+    /// The last backup with keys before one without any. Even if a deployment has given its data up, that
+    /// may have been a mistake, as long as no client has written since.
+    fn emptied_from(&self, backup: &Backup) -> Option<&Backup> {
+        let own = &backup.manifest;
+        if own.has_keys() != Some(false) {
+            return None;
+        }
+        let mut earlier = self.backups.iter().filter(|b| b.manifest.position() < own.position());
+        earlier.find(|b| b.manifest.has_keys() == Some(true) && b.manifest.revision > own.revision)
     }
 }
 
@@ -109,7 +149,8 @@ impl Backups {
                     let newer_of_other = newer.map(|other| other.manifest.clone());
                     let fell_from = [&listing.backups, &listing.others]
                         .into_iter()
-                        .find_map(|all| listing.history.fell_from(&backup.manifest, all));
+                        .find_map(|all| listing.history.fell_from(&backup.manifest, all))
+                        .or_else(|| listing.emptied_from(backup));
                     return Ok(Chosen {
                         fell_from: fell_from.map(|earlier| earlier.manifest.clone()),
                         backup: backup.clone(),

@@ -16,7 +16,7 @@ use runbook_model::kubernetes_keys::where_keys_belong;
 use runbook_model::units::{age, bytes, duration};
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::health::stored_backups::{
-    PruneOptions, StoredBackups, choose, list_backups, open_for_reading, prune_backups,
+    BackupUse, PruneOptions, StoredBackups, choose, list_backups, open_for_reading, prune_backups,
     verify_backups,
 };
 use runbook_operations::inputs::backups::of_cluster;
@@ -329,7 +329,8 @@ fn get(args: &GetArgs, context: &Context) -> CommandResult {
         ));
     }
     let backups = open_for_reading(&args.cluster.request(), context)?;
-    let Chosen { backup, skipped, .. } = choose(&backups, &args.backup, args.revision, context)?;
+    let Chosen { backup, skipped, .. } =
+        choose(&backups, &args.backup, args.revision, BackupUse::Restoring, context)?;
     for Unusable { id, why, .. } in &skipped {
         eprintln!("{id} is skipped: {}", escape(why));
     }

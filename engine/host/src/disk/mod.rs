@@ -184,8 +184,7 @@ pub struct Replay<'a> {
 impl Replay<'_> {
     /// The name of the temporary member, and its cluster's token.
     pub const NAME: &'static str = "replay";
-    /// Nothing listens there: a single member has no peers.
-    pub const PEER_URL: &'static str = "http://127.0.0.1:1";
+    pub const PEER_URL: &'static str = runbook_model::snapshot::REPLAY_PEER_URL;
 }
 
 /// A program that reads a log and a database, and sends the database with the log applied.

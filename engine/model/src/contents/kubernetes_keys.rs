@@ -174,6 +174,7 @@ mod tests {
             source: String::new(),
             endpoints: Ok(Vec::new()),
             files: flags.into(),
+            overrides: Default::default(),
             earlier_files: earlier.map(|(flag, path)| (flag.to_owned(), path.to_owned())).into(),
         };
         assert_eq!(
@@ -206,6 +207,7 @@ mod tests {
                 source: String::new(),
                 endpoints: Err(EtcdServersError::Absent),
                 files: BTreeMap::new(),
+                overrides: Default::default(),
                 earlier_files: Vec::new(),
             }),
             ..HostFacts::default()

@@ -322,6 +322,9 @@ impl HostSecrets {
 /// The name of that token among a backup's secrets.
 pub const TOKEN_FILE: &str = "server-token";
 
+/// The peer URL of the temporary member that replays a WAL. Nothing listens there.
+pub const REPLAY_PEER_URL: &str = "http://127.0.0.1:1";
+
 impl HostFacts {
     /// The file with the keys that the host's API server encrypts its objects with.
     pub fn encryption_config(&self) -> Option<&String> {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_etcd::Settings;
 
-use super::etcd_servers::{Voter, configured_endpoints, is_foreign, reaches, voter};
+use super::etcd_servers::{Voter, is_foreign, reaches, voter};
 use crate::endpoint_url::EndpointUrl;
 use crate::host::{HostName, MemberSpec};
 use crate::installation::differences::client_urls;
@@ -72,7 +72,7 @@ pub fn cut_off_api_servers(
         .map(|member| voter(member, view))
         .partition(|voter| voter.host.is_some_and(|host| changed.contains_key(host)));
     let is_cut_off = |api: &&HostName| {
-        let Ok((_, endpoints)) = configured_endpoints(api, view) else {
+        let Some(endpoints) = view.api_server_link(api).map(|link| link.endpoints()) else {
             return false;
         };
         let is_among = |endpoint: &str, voters: &[Voter<'_>]| {

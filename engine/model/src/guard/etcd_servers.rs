@@ -8,10 +8,8 @@ use crate::cluster::Member;
 use crate::endpoint_url::{EndpointUrl, is_same};
 use crate::facts::EtcdServers;
 use crate::host::{HostName, MemberSpec};
+use crate::installation::ApiServerLink;
 use crate::view::View;
-
-/// The flag of an API server that names its etcd.
-const FLAG: &str = "--etcd-servers";
 
 /// A voter, and where clients find it.
 pub(super) struct Voter<'a> {
@@ -41,20 +39,25 @@ pub(super) fn matching(apis: &[HostName], view: &View) -> Verdict {
     let mut lines = Vec::new();
     let mut stacked = 0;
     for host in apis {
-        let (source, endpoints) = match configured_endpoints(host, view) {
-            Ok(found) => found,
+        let link = match readable_link(host, view) {
+            Ok(Some(link)) => link,
+            Ok(None) => continue,
             Err(why) => {
                 results.push(CheckResult::unknown(why));
                 continue;
             }
         };
-        let matched = MatchedEndpoints::new(host, endpoints, &voters, view);
+        let matched = MatchedEndpoints::new(host, link.endpoints(), &voters, view);
         stacked += usize::from(matched.is_stacked(host, &voters));
         let result = matched.check(host, &voters, view);
         if matches!(result, CheckResult::Failed(_)) {
-            lines.push([host.to_string(), source.to_owned(), matched.correct_flag(&voters)]);
+            let flag = link.flag_with(&matched.corrected(&voters));
+            lines.push([host.to_string(), link.server.source.clone(), flag]);
         }
         results.push(result);
+    }
+    if results.is_empty() {
+        return holds("no API server uses this cluster");
     }
     let all = format!("API servers name the {} voters", voters.len());
     match combine(results, &all) {
@@ -78,18 +81,15 @@ pub(super) fn voter<'a>(member: &'a Member, view: &'a View) -> Voter<'a> {
     Voter { member, host: spec.map(|s| &s.host), urls }
 }
 
-/// An API server's endpoints, after the file or unit that they are in, or why they are unknown.
-pub(super) fn configured_endpoints<'a>(
-    host: &HostName,
-    view: &'a View,
-) -> Result<(&'a str, &'a [String]), String> {
+/// How an API server uses this cluster, if it does, or why that is unknown.
+fn readable_link<'a>(host: &HostName, view: &'a View) -> Result<Option<ApiServerLink<'a>>, String> {
     let Some(facts) = view.facts(host) else {
         return Err(why_unknown(host, view));
     };
     match &facts.api_server {
         None => Err(format!("the API server of `{host}` wasn't checked")),
         Some(EtcdServers { source, endpoints, .. }) => match endpoints {
-            Ok(endpoints) => Ok((source, endpoints)),
+            Ok(_) => Ok(view.api_server_link(host)),
             Err(why) => Err(format!("{source} of `{host}`: {why}")),
         },
     }
@@ -175,7 +175,7 @@ impl MatchedEndpoints {
     }
 
     /// Correct endpoints stay in place; missing ones are appended.
-    fn correct_flag(&self, voters: &[Voter<'_>]) -> String {
+    fn corrected(&self, voters: &[Voter<'_>]) -> Vec<String> {
         let present = self.correct.iter().map(|(index, endpoint)| {
             match EndpointUrl::parse(endpoint) {
                 // kubeadm uses the local address for a single local member. In a list, each member
@@ -184,9 +184,7 @@ impl MatchedEndpoints {
                 _ => endpoint.clone(),
             }
         });
-        let mut endpoints: Vec<String> = present.collect();
-        endpoints.extend(self.missing(voters).map(|v| v.urls[0].clone()));
-        format!("{FLAG}={}", endpoints.join(","))
+        present.chain(self.missing(voters).map(|v| v.urls[0].clone())).collect()
     }
 }
 

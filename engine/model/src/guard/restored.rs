@@ -49,7 +49,7 @@ pub(super) fn restored_from(members: &[HostName], path: &str, view: &View) -> Ve
 fn receipt<'a>(host: &HostName, view: &'a View) -> Option<&'a DataDirOrigin> {
     let spec = view.specs.get(host)?;
     let dir = view.facts(host)?.data_dirs.get(&spec.data_dir)?;
-    dir.origin.as_ref()
+    dir.origin.as_ref().filter(|receipt| !receipt.snapshot_sha256.is_empty())
 }
 
 /// Whether a member belongs to one of the running clusters that were restored from the snapshot.

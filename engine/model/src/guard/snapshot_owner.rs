@@ -11,13 +11,17 @@
 //! | another | one of the current machines | The restore runs if the cluster ID matches. It is refused if the cluster runs with another ID and was never restored. Otherwise, it warns. |
 //! | another | other machines | The restore is refused. |
 //! | not recorded | not recorded | The restore warns, unless the cluster ID matches. |
+//!
+//! A file without a manifest needs a member's ID or peer URL in common, unless the hosts have no data.
 
 use super::Verdict;
 use super::check::{holds, unknown, violated_help};
 use super::membership::several_clusters;
 use crate::advice::command::BACKUPS;
 use crate::facts::DataDirOrigin;
-use crate::snapshot::{SnapshotFacts, SnapshotSource, machine_fingerprint};
+use crate::host::MemberSpec;
+use crate::sight::{Sight, has_data};
+use crate::snapshot::{REPLAY_PEER_URL, SnapshotFacts, SnapshotSource, machine_fingerprint};
 use crate::view::View;
 
 /// Whether a snapshot is of the observed cluster.
@@ -97,14 +101,33 @@ fn shares_machine(source: &SnapshotSource, view: &View) -> Option<bool> {
         .then(|| own.iter().any(|machine| source.machines.contains(machine)))
 }
 
-/// A file without a manifest has no cluster id, but it lists its members.
+/// A file without a manifest has no cluster id, but it lists its members. A restore gives them new IDs,
+/// and a move new URLs, so either is enough. Their names prove nothing.
 fn compare_members(found: &SnapshotFacts, view: &View) -> SnapshotOwner {
-    let listed = view.cluster.membership().unwrap_or_default();
-    let is_shared = listed.iter().any(|m| found.member_ids.contains(&m.id));
-    if is_shared || listed.is_empty() || found.member_ids.is_empty() {
+    let listed = view.member_list().unwrap_or_default();
+    let has_id = listed.iter().any(|member| found.member_ids.contains(&member.id));
+    let is_blank = listed.is_empty() && view.specs.keys().all(|h| has_data(view, h) != Sight::Yes);
+    if has_id || is_blank || found.member_ids.is_empty() {
         return SnapshotOwner::ThisCluster;
     }
-    SnapshotOwner::Uncertain("none of its members has the id of a current member".to_owned())
+
+    let mut own: Vec<_> = view.specs.values().flat_map(MemberSpec::peer_urls).collect();
+    own.extend(listed.iter().flat_map(|member| member.peer_urls.iter().cloned()));
+    // A replay replaces the members, so its result says nothing about them.
+    let theirs = found.members.iter().flat_map(|member| &member.peer_urls);
+    let theirs: Vec<_> = theirs.filter(|url| *url != REPLAY_PEER_URL).collect();
+    match theirs.first() {
+        Some(url) if !theirs.iter().any(|url| own.contains(url)) => {
+            SnapshotOwner::OtherCluster(format!(
+                "its members, such as the one at {}, have neither the ID nor the peer URL of a member here",
+                url.escape_debug()
+            ))
+        }
+        _ if listed.is_empty() => SnapshotOwner::ThisCluster,
+        _ => SnapshotOwner::Uncertain(
+            "none of its members has the id of a current member".to_owned(),
+        ),
+    }
 }
 
 pub(super) fn owned(path: &str, view: &View) -> Verdict {
@@ -112,6 +135,10 @@ pub(super) fn owned(path: &str, view: &View) -> Verdict {
         return unknown(format!("`{path}` was not read"));
     };
     match snapshot_owner(found, view) {
+        SnapshotOwner::OtherCluster(why) if found.source.is_none() => violated_help(
+            format!("`{path}` is a snapshot of another cluster: {why}"),
+            "check that this is the file and the inventory that you mean",
+        ),
         SnapshotOwner::OtherCluster(why) => violated_help(
             format!("`{path}` is a backup of another cluster: {why}"),
             format!(

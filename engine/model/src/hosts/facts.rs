@@ -291,6 +291,9 @@ pub struct EtcdServers {
     pub source: String,
     /// Endpoints in the order of the flag, as written.
     pub endpoints: Result<Vec<String>, EtcdServersError>,
+    /// `--etcd-servers-overrides`: the endpoints by resource, such as `/events`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub overrides: BTreeMap<String, Vec<String>>,
     /// By flag, such as `etcd-cafile`: the absolute path on the host that it names last.
     #[serde(default)]
     pub files: BTreeMap<String, String>,
@@ -629,7 +632,7 @@ pub struct DataDirFacts {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DataDirOrigin {
     pub run: String,
-    /// SHA-256 of the snapshot file it was restored from.
+    /// SHA-256 of the snapshot file it was restored from. Empty if a deployment has given up the old data.
     pub snapshot_sha256: String,
     pub token: String,
     /// Cluster id as predicted from token and peer URLs, as hex without padding.

@@ -24,6 +24,7 @@
 //! `engine/plan`, `verbs/runtime/` has what differs between runtimes, and `rules/pods.rs` and
 //! `build/pod*.rs` have the rules for pods.
 
+mod api_server_link;
 pub mod binary_source;
 mod client_move;
 mod container;
@@ -49,6 +50,7 @@ use std::borrow::Cow;
 
 use runbook_etcd::{NextStart, Settings};
 
+pub use api_server_link::ApiServerLink;
 pub use client_move::ClientMove;
 pub use dependencies::Dependency;
 pub use discovery::{INHERITED, has_member_settings};

@@ -1,7 +1,9 @@
 //! Which of the etcds that run on a host is the member.
 
 use super::differences::{address_difference, client_urls};
+use super::has_member_settings;
 use crate::cluster::MemberStatus;
+use crate::endpoint_url::EndpointUrl;
 use crate::facts::{EtcdProcess, HostFacts, Launcher};
 use crate::host::{
     DEFAULT_CLIENT_PORT, DEFAULT_DATA_DIR, DEFAULT_UNIT, HostName, MemberSpec, ServiceManager,
@@ -71,19 +73,47 @@ fn candidates<'a>(spec: &MemberSpec, facts: &'a HostFacts, view: &View) -> Vec<&
         .or_else(|| all().find(same_port));
     let has_unit = service.is_some_and(|service| service.exists);
     if found.is_none() && systemd && !has_unit && others_here.next().is_none() {
-        let others = all().filter(|p| p.data_dir.is_some() && !is_neighbor(spec, p));
+        let others = all().filter(|p| p.data_dir.is_some() && !is_neighbor(spec, p, view));
         return others.collect();
     }
     found.into_iter().collect()
 }
 
-/// Whether an etcd with another data directory and client port belongs to another cluster, as for
-/// Kubernetes' events. That takes an inventory that chose all three: a default may just be wrong.
-fn is_neighbor(spec: &MemberSpec, process: &EtcdProcess) -> bool {
+/// Whether an etcd with another unit, data directory and client port belongs to another cluster, as
+/// for Kubernetes' events. Defaults may just be wrong, so that takes an inventory that chose all
+/// three, or evidence from the other members.
+fn is_neighbor(spec: &MemberSpec, process: &EtcdProcess, view: &View) -> bool {
     let is_chosen = spec.unit != DEFAULT_UNIT
         && spec.data_dir != DEFAULT_DATA_DIR
         && spec.client_port != DEFAULT_CLIENT_PORT;
-    is_chosen && matches!(process.launcher, Launcher::Unit(_) | Launcher::Pod)
+    matches!(process.launcher, Launcher::Unit(_) | Launcher::Pod)
+        && (is_chosen || has_unlisted_port(process, view) || runs_beside_a_member(process, view))
+}
+
+/// Whether the member list is known, and no member has this etcd's peer port.
+fn has_unlisted_port(process: &EtcdProcess, view: &View) -> bool {
+    let port = |url: &str| EndpointUrl::parse(url).map(|url| url.port);
+    let own: Vec<_> = process.settings.list("initial-advertise-peer-urls").map(port).collect();
+    view.cluster.membership().is_some_and(|listed| {
+        let mut urls = listed.iter().flat_map(|member| &member.peer_urls);
+        !own.is_empty() && !urls.any(|url| own.contains(&port(url)))
+    })
+}
+
+/// Whether the same unit runs on another host, where the member has a unit of its own.
+fn runs_beside_a_member(process: &EtcdProcess, view: &View) -> bool {
+    let Launcher::Unit(unit) = &process.launcher else {
+        return false;
+    };
+    let hosts = view.specs.values().filter_map(|spec| Some((spec, view.facts(&spec.host)?)));
+    hosts.filter(|(spec, _)| spec.unit != *unit).any(|(spec, facts)| {
+        let next = facts.services.get(&spec.unit).and_then(|own| own.next_start.as_ref());
+        let is_beside = |other: &EtcdProcess| {
+            other.launcher == process.launcher && other.data_dir.as_ref() != Some(&spec.data_dir)
+        };
+        next.is_some_and(|next| has_member_settings(&next.settings))
+            && facts.etcd_processes.iter().any(is_beside)
+    })
 }
 
 impl View {

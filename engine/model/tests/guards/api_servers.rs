@@ -26,6 +26,7 @@ fn api_servers(apis: &[(&str, &[&str])]) -> View {
         let name = HostName::new(*name);
         let facts = view.hosts.entry(name).or_insert_with(|| Ok(HostFacts::default()));
         facts.as_mut().unwrap().api_server = Some(EtcdServers {
+            overrides: Default::default(),
             earlier_files: Vec::new(),
             files: Default::default(),
             source: MANIFEST.to_owned(),
@@ -98,6 +99,7 @@ fn unclear_endpoints_are_unknown() {
     let mut unreadable = view_with(&[]);
     let master = unreadable.hosts.get_mut(&HostName::new("master")).unwrap().as_mut().unwrap();
     master.api_server = Some(EtcdServers {
+        overrides: Default::default(),
         earlier_files: Vec::new(),
         files: Default::default(),
         source: "kube-apiserver.service".to_owned(),
@@ -200,4 +202,18 @@ fn the_flag_to_set_keeps_the_spelling_of_correct_endpoints() {
     let verdict = evaluate(&guard_for(&["master"]), &view);
     let flag = format!("--etcd-servers=198.18.0.11:2379,{},{}", url(2), url(3));
     assert!(format!("{verdict:?}").contains(&flag), "{verdict:?}");
+}
+
+#[test]
+fn a_cluster_for_events_is_compared_with_the_overrides() {
+    let mut view = api_servers(&[("master", &["https://198.18.0.11:2479"])]);
+    let facts = view.hosts.get_mut(&HostName::new("master")).unwrap().as_mut().unwrap();
+    let overrides = [("/events", url(1)), ("/pods", "https://198.18.0.11:2579".to_owned())];
+    facts.api_server.as_mut().unwrap().overrides =
+        overrides.map(|(resource, url)| (resource.to_owned(), vec![url])).into();
+
+    let verdict = evaluate(&guard_for(&["master"]), &view);
+    let events = [url(1), url(2), url(3)].join(";");
+    let flag = format!("--etcd-servers-overrides=/events#{events},/pods#https://198.18.0.11:2579");
+    assert!(verdict.table().unwrap().ends_with(&flag), "{verdict:?}");
 }

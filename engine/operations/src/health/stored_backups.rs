@@ -42,11 +42,19 @@ pub fn list_backups(cluster: &ClusterRequest, context: &Context) -> Result<Store
     })
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum BackupUse {
+    Verifying,
+    /// Someone will restore it, with runbook or by hand.
+    Restoring,
+}
+
 /// The backup that the command line names, and the newer ones that can't be used.
 pub fn choose(
     backups: &Backups,
     text: &str,
     revision: Option<i64>,
+    purpose: BackupUse,
     context: &Context,
 ) -> Result<Chosen, Failure> {
     let wanted = match SnapshotName::from(text).location() {
@@ -62,6 +70,9 @@ pub fn choose(
         }
     };
     let chosen = backups.choose_for_revision(&wanted, revision, Timestamp::now())?;
+    if purpose == BackupUse::Restoring {
+        chosen.check(&wanted)?;
+    }
     if let Some(why) = chosen.suspicion() {
         context.warn(why);
     }
@@ -81,7 +92,7 @@ pub fn verify_backups(
 ) -> Result<Vec<Unusable>, Failure> {
     let backups = open_for_reading(cluster, context)?;
     let (chosen, mut damaged) = match name {
-        Some(name) => choose(&backups, name, None, context)
+        Some(name) => choose(&backups, name, None, BackupUse::Verifying, context)
             .map(|chosen| (vec![chosen.backup], chosen.skipped))?,
         None => backups.list().map(|listing| (listing.backups, listing.unusable))?,
     };

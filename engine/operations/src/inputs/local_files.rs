@@ -170,18 +170,7 @@ impl LocalFiles {
             });
         }
         let chosen = backups.choose(wanted, Timestamp::now()).map_err(problem)?;
-        if let (Wanted::Latest | Wanted::KeySource, Some(why), Some(earlier)) =
-            (wanted, chosen.suspicion(), &chosen.fell_from)
-        {
-            return Err(BackupProblem {
-                why: format!("the latest backup is suspect: {why}"),
-                help: format!(
-                    "name the one that you want: `-e snapshot={}`, or `-e snapshot={}`",
-                    earlier.id(),
-                    chosen.backup.id
-                ),
-            });
-        }
+        chosen.check(wanted).map_err(problem)?;
         let skipped = chosen.skipped.iter();
         let skipped = skipped.map(|b| format!("`{}`: {}", b.id, b.why));
         let of_other = chosen.newer_of_other.iter();

@@ -477,7 +477,9 @@ impl<'a> PlanBuilder<'a> {
             }
         }
         let forcing = used.iter().filter_map(|used| self.forcing_parameter(used));
-        reasons.extend(self.changes_since_restore(&planned, forcing.clone().next())?);
+        if self.repeats_restore(&planned, forcing.clone().next())? {
+            return Ok(None);
+        }
         reasons.extend(forcing.map(|name| format!("to run it anyway, add `-e {name}=true`")));
         Ok(Some(reasons.join("; ")))
     }

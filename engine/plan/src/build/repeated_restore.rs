@@ -1,6 +1,7 @@
 //! A restore that has already happened does nothing, so that a script can be started again after an
-//! interruption. But `restore-over-live` asks to discard what clients have written, so "nothing to
-//! do" would be a wrong answer once they have written again.
+//! interruption. But once clients have written again, the cluster no longer has the snapshot's data,
+//! so "nothing to do" would be wrong. It is refused then, because a retried pipeline must not discard
+//! production's new writes. Whoever copies another cluster's data over them has accepted that already.
 
 use runbook_dsl::catalogue::GuardName;
 use runbook_model::advice::Offer;
@@ -11,37 +12,37 @@ use runbook_model::plan::PlannedGuard;
 use runbook_model::view::View;
 
 use crate::error::{PlanErrorKind, PlanResult, SpannedError};
+use crate::guards::OTHER_CLUSTER;
 use crate::walk;
 
-const RESTORE_OVER_LIVE: &str = "restore-over-live";
 const AGAIN: &str = "again";
 /// `writable` puts a key, and deletes it.
 const TEST_WRITE_REVISIONS: i64 = 2;
 
 impl super::PlanBuilder<'_> {
-    /// Says which later changes stay in the cluster, or refuses if the operator has asked to discard
-    /// them. `done_when` all hold. `forcing` is the runbook's parameter that would make it run anyway.
-    pub(super) fn changes_since_restore(
+    /// Whether the restore has to run again, although all of `done_when` hold. `forcing` is the
+    /// runbook's parameter that would make it do so.
+    pub(super) fn repeats_restore(
         &self,
         done_when: &[PlannedGuard],
         forcing: Option<&str>,
-    ) -> PlanResult<Option<String>> {
+    ) -> PlanResult<bool> {
         let is_restored = |planned: &PlannedGuard| {
             planned.demands(|guard| matches!(guard, Guard::RestoredFrom { .. }))
         };
-        if !done_when.iter().any(is_restored) {
-            return Ok(None);
+        // A recovery is meant to let clients write again, and not to keep the data as it was.
+        if !done_when.iter().any(is_restored)
+            || walk::recovers_from_disk(self.prepared.request.checked)
+        {
+            return Ok(false);
         }
         let tests_writes = walk::has_guard(self.prepared.request.checked, GuardName::Writable);
         let Some((receipt, now)) = progress_since_restore(self.start_view(), tests_writes) else {
-            return Ok(None);
+            return Ok(false);
         };
         let then = receipt.revision;
-        let overrides = self.prepared.request.overrides;
-        if !overrides.contains_key(RESTORE_OVER_LIVE) {
-            return Ok(Some(format!(
-                "what clients have written or deleted since stays as it is (revision {then} to {now})"
-            )));
+        if self.prepared.request.overrides.contains_key(OTHER_CLUSTER) {
+            return Ok(true);
         }
 
         let why = format!(

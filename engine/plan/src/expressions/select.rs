@@ -190,7 +190,7 @@ pub(crate) fn may_have_api_server(host: &HostName, view: Option<&View>) -> bool 
 }
 
 fn has_api_server(host: &HostName, view: &View) -> bool {
-    view.facts(host).is_some_and(|facts| facts.installed_api_server().is_some())
+    view.api_server_link(host).is_some()
 }
 
 fn status<'a>(host: &HostName, view: &'a View) -> Option<&'a MemberStatus> {
@@ -267,6 +267,8 @@ fn best(hosts: &[HostName], view: &View) -> Option<HostName> {
             (
                 !view.cluster.is_default_instance(s),
                 !view.cluster.is_in_minority(h),
+                // A member that is cut off may have the highest term, and stale data.
+                s.leader != 0,
                 Some(*h) == view.earlier_source.as_ref(),
                 Some(*h) != leader_host.as_ref() && !s.is_learner,
                 !s.is_learner,

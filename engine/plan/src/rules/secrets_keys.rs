@@ -66,6 +66,7 @@ mod tests {
                     source: String::new(),
                     endpoints: Ok(Vec::new()),
                     files: [(ENCRYPTION_FLAG.to_owned(), "/keys".to_owned())].into(),
+                    overrides: Default::default(),
                     earlier_files: Vec::new(),
                 }),
                 files: [("/keys".to_owned(), file)].into(),

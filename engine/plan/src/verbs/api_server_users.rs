@@ -3,10 +3,9 @@
 
 use runbook_model::advice::{Job, Offer};
 use runbook_model::auth::{AuthChange, AuthState, Permission, ROOT};
-use runbook_model::endpoint_url::EndpointUrl;
 use runbook_model::facts::{EtcdServers, HostFacts, ProbeRequest};
 use runbook_model::guard::API_SERVER;
-use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::host::HostName;
 use runbook_model::key_restore::KeyQuery;
 use runbook_model::keys::KeyName;
 use runbook_model::view::Needs;
@@ -53,8 +52,11 @@ pub(super) fn missing(context: &VerbContext<'_>, state: &AuthState) -> PlanResul
     let mut names = Vec::new();
     let mut unknown = None;
     for (host, facts) in view.hosts.keys().filter_map(|host| Some((host, view.facts(host)?))) {
-        let found = facts.installed_api_server();
-        let Some(found) = found.filter(|found| has_objects || may_use(found, members)) else {
+        let link = view.api_server_link(host).filter(|link| {
+            let all = link.endpoints();
+            has_objects || all.is_empty() || all.iter().any(|end| view.may_be_member(end))
+        });
+        let Some(found) = link.map(|link| link.server) else {
             continue;
         };
         if members.iter().any(|spec| ignores_certificates(context, spec)) {
@@ -102,19 +104,6 @@ pub(super) fn missing(context: &VerbContext<'_>, state: &AuthState) -> PlanResul
         changes.push(AuthChange::GrantRole { user, role });
     }
     Ok(changes)
-}
-
-/// False only if every endpoint has another address or port than the members.
-fn may_use(found: &EtcdServers, members: &[MemberSpec]) -> bool {
-    let may_be_member = |url: EndpointUrl| {
-        members.iter().any(|spec| {
-            spec.client_port == url.port
-                && (url.ip().is_none() || url.is_loopback() || url.host == spec.address)
-        })
-    };
-    found.endpoints.as_ref().ok().is_none_or(|all| {
-        all.iter().any(|endpoint| EndpointUrl::parse(endpoint).is_none_or(may_be_member))
-    })
 }
 
 fn certificate_name(found: &EtcdServers, facts: &HostFacts) -> Option<String> {

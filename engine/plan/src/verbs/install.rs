@@ -96,9 +96,16 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     {
         // This warning already says which version is installed.
         work.details.clear();
-        work.notes = vec![format!(
-            "the inventory says etcd {named}, but {wanted} stays: use `upgrade.etcdrb` to change versions"
-        )];
+        let is_blank = member::installed_version(spec, context.facts).is_none();
+        work.notes = vec![if is_blank && context.call.run.checked.restores_data() {
+            format!(
+                "the inventory says etcd {named}, but the restored data needs {wanted}: update `etcd_version`"
+            )
+        } else {
+            format!(
+                "the inventory says etcd {named}, but {wanted} stays: use `upgrade.etcdrb` to change versions"
+            )
+        }];
     }
     if let Some(asked) = context.call.text("version")?.as_deref().and_then(Version::parse) {
         work.notes.extend(starting_version::note_on_install(context, spec, asked));

@@ -40,6 +40,13 @@ pub(super) fn choose(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
     if let Some(version) = fitting.max_by_key(rank) {
         return Ok(version.to_string());
     }
+    // After an upgrade, `etcd_version` may still name a release that can't read the backup.
+    let others = available(context, spec).into_iter().filter(|v| {
+        least.is_some_and(|least| series(*v) >= least) && of_others.is_none_or(|s| s == series(*v))
+    });
+    if let Some(version) = others.max_by_key(|v| rank(&v)) {
+        return Ok(version.to_string());
+    }
     if let (Install::Present, Some(version)) = (&spec.install, installed(spec)) {
         // There is nothing to choose. `snapshot-verified` refuses an etcd that is too old.
         return Ok(version.to_string());
@@ -68,18 +75,26 @@ fn offered(
     installed: Option<Version>,
 ) -> Vec<Version> {
     let mut all = match (&spec.install, spec.install.version()) {
-        (Install::Present, _) => copied_binaries::versions(context),
         // The archive is looked for later, with a better error.
-        (Install::Archive { version: Some(_), .. }, Some(version)) => vec![version],
-        (Install::Archive { path, .. }, _) => {
-            archives::versions(context.call.run.files, path, &context.facts.arch)
+        (Install::Archive { version: Some(_), .. } | Install::Package { .. }, Some(version)) => {
+            vec![version]
         }
-        (Install::Package { .. }, Some(version)) => vec![version],
-        (Install::Package { .. }, None) => {
-            let listed = etcd_packages::offered(context.facts);
-            listed.into_iter().flatten().filter_map(|text| Version::parse(text)).collect()
-        }
+        _ => available(context, spec),
     };
     all.extend(installed.filter(|version| !all.contains(version)));
     all
+}
+
+/// The same, whichever version the inventory names.
+fn available(context: &VerbContext<'_>, spec: &MemberSpec) -> Vec<Version> {
+    match &spec.install {
+        Install::Present => copied_binaries::versions(context),
+        Install::Archive { path, .. } => {
+            archives::versions(context.call.run.files, path, &context.facts.arch)
+        }
+        Install::Package { .. } => {
+            let listed = etcd_packages::offered(context.facts);
+            listed.into_iter().flatten().filter_map(|text| Version::parse(text)).collect()
+        }
+    }
 }

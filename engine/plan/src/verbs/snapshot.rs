@@ -115,9 +115,21 @@ fn faults_and_notes(
 
     let mut faults = missing.certain;
     faults.extend(different_data(context));
+    faults.extend(missing_leader(context));
     let announce = |fault| format!("the run saves the backup, and then fails: {fault}");
     notes.extend(faults.iter().map(announce));
     (faults, notes)
+}
+
+/// The others may still have quorum, and take writes that this member lacks.
+fn missing_leader(context: &VerbContext<'_>) -> Option<String> {
+    let host = context.call.host;
+    let has_none = |view: &View| view.cluster.status(host).is_some_and(|own| own.leader == 0);
+    (has_none(context.observed) && has_none(context.view)).then(|| {
+        format!(
+            "`{host}` has no leader, so the backup may lack the newest writes; {STATUS} shows why"
+        )
+    })
 }
 
 /// An earlier step may replace the member that differs, so the prediction has to show it, too.

@@ -242,6 +242,7 @@ fn rotation_with_api_server(flags: &[(&str, &str)]) -> Result<Plan, Vec<PlanErro
         let facts = host.as_mut().unwrap();
         let files = flags.iter().map(|(flag, path)| ((*flag).to_owned(), (*path).to_owned()));
         facts.api_server = Some(EtcdServers {
+            overrides: Default::default(),
             earlier_files: Vec::new(),
             source: "kube-apiserver.service".to_owned(),
             endpoints: Ok(Vec::new()),

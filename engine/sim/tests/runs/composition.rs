@@ -148,6 +148,12 @@ impl Start {
 }
 
 impl Shipped {
+    /// That state, and an inventory with the variables that this runbook needs.
+    pub fn build(&self, start: Start) -> (Inventory, Model) {
+        let more = if self.name == "set-quota" { "etcd_quota_bytes=4GiB" } else { "" };
+        (start.inventory(more), start.build().1)
+    }
+
     pub fn named(name: &str) -> &'static Self {
         SHIPPED.iter().find(|shipped| shipped.name == name).unwrap()
     }

@@ -56,7 +56,7 @@ impl Job {
 
     /// The state before the run, and the plan.
     fn plan(&self) -> (Model, Plan) {
-        let (mut inventory, model) = self.start.build();
+        let (mut inventory, model) = self.shipped.build(self.start);
         let pki = tempfile::tempdir().unwrap();
         if self.shipped.name == "rotate-ca" {
             write_ca(pki.path());

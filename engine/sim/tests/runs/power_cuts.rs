@@ -16,7 +16,7 @@ use crate::refusals::exec::check_shipped;
 
 /// The state before the run, and the plan.
 fn plan_shipped(shipped: &Shipped) -> (Model, Plan) {
-    let (mut inventory, model) = shipped.start.build();
+    let (mut inventory, model) = shipped.build(shipped.start);
     let pki = tempfile::tempdir().unwrap();
     if shipped.name == "rotate-ca" {
         let key = PrivateKey::generate().unwrap();

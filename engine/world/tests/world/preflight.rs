@@ -253,6 +253,7 @@ async fn reads_an_api_servers_manifest() {
     let read = async || facts(&lab, request()).await.api_server.unwrap();
     let source = manifest.clone();
     let absent = EtcdServers {
+        overrides: Default::default(),
         earlier_files: Vec::new(),
         files: Default::default(),
         source: source.clone(),
@@ -266,6 +267,7 @@ async fn reads_an_api_servers_manifest() {
     assert_eq!(
         read().await,
         EtcdServers {
+            overrides: Default::default(),
             earlier_files: Vec::new(),
             files: Default::default(),
             source,

@@ -1,5 +1,7 @@
 //! Finds an API server's etcd endpoints and files in its manifest or unit. Other flags aren't kept.
 
+use std::collections::BTreeMap;
+
 use runbook_etcd::{PodContainer, pod_containers};
 use runbook_model::facts::EtcdServersError;
 use runbook_model::kubernetes_keys::SNI_FLAG;
@@ -8,6 +10,7 @@ use runbook_model::snapshot::ENCRYPTION_FLAG;
 use crate::names::normalize_path;
 
 const FLAG: &str = "--etcd-servers";
+const OVERRIDES_FLAG: &str = "--etcd-servers-overrides";
 const CONTAINER: &str = "kube-apiserver";
 
 /// Maximum size of a manifest in bytes. kubeadm's has about 5000.
@@ -84,28 +87,36 @@ fn values<'a>(shown: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
     shown.lines().filter_map(move |line| line.strip_prefix(key)?.strip_prefix('='))
 }
 
-/// The endpoints of all occurrences of the flag, in order.
+/// The values of all occurrences of a flag, in order.
+fn flag_values<'a>(words: &'a [String], flag: &'a str) -> impl Iterator<Item = &'a str> {
+    words.iter().enumerate().filter_map(move |(at, word)| match word.strip_prefix(flag)? {
+        "" => words.get(at + 1).map(String::as_str),
+        joined => joined.strip_prefix('='),
+    })
+}
+
+fn split_endpoints(list: &str, separator: char) -> impl Iterator<Item = String> {
+    let ends = list.split(separator).map(str::trim).filter(|end| !end.is_empty());
+    ends.map(|end| crate::text::escape_line(end.as_bytes()))
+}
+
+/// Reads `RESOURCE#URL;URL,RESOURCE#URL`.
+pub(super) fn parse_overrides(words: &[String]) -> BTreeMap<String, Vec<String>> {
+    let all = flag_values(words, OVERRIDES_FLAG).flat_map(|value| value.split(','));
+    let all = all.filter_map(|entry| entry.split_once('#')).map(|(resource, list)| {
+        (crate::text::escape_line(resource.as_bytes()), split_endpoints(list, ';').collect())
+    });
+    all.collect()
+}
+
 pub(super) fn parse_endpoints(words: &[String]) -> Words {
-    let mut found = Vec::new();
-    let mut rest = words.iter();
-    let mut has_flag = false;
-    while let Some(word) = rest.next() {
-        let value = match word.strip_prefix(FLAG) {
-            Some("") => rest.next().map(String::as_str),
-            Some(joined) => joined.strip_prefix('='),
-            None => None,
-        };
-        let Some(value) = value else { continue };
-        has_flag = true;
-        // A variable: `$(NAME)` in a manifest, `$NAME` or `${NAME}` in a unit.
-        if value.contains('$') {
-            return Err(EtcdServersError::Variables);
-        }
-        let ends = value.split(',').map(str::trim).filter(|e| !e.is_empty());
-        found.extend(ends.map(|e| crate::text::escape_line(e.as_bytes())));
+    let lists: Vec<_> = flag_values(words, FLAG).collect();
+    // A variable: `$(NAME)` in a manifest, `$NAME` or `${NAME}` in a unit.
+    if lists.iter().any(|list| list.contains('$')) {
+        return Err(EtcdServersError::Variables);
     }
-    if has_flag {
-        return Ok(found);
+    if !lists.is_empty() {
+        return Ok(lists.into_iter().flat_map(|list| split_endpoints(list, ',')).collect());
     }
     let is_shell = |w: &String| matches!(file_name(w), "sh" | "bash" | "dash" | "ash");
     let is_in_script = |w: &String| !w.starts_with("--") && w.contains(FLAG);
@@ -131,6 +142,16 @@ mod tests {
 
     fn parse_unit(shown: &str) -> Words {
         parse_endpoints(&unit_command(shown)?)
+    }
+
+    #[test]
+    fn finds_the_endpoints_of_each_overridden_resource() {
+        let line = "--etcd-servers=a:1 --etcd-servers-overrides /events#b:2;c:2,apps/x#d:3";
+        let words: Vec<_> = line.split_whitespace().map(str::to_owned).collect();
+        let found = parse_overrides(&words);
+        assert_eq!(found["/events"], ["b:2", "c:2"]);
+        assert_eq!(found["apps/x"], ["d:3"]);
+        assert_eq!(parse_endpoints(&words).unwrap(), ["a:1"]);
     }
 
     #[test]

@@ -105,6 +105,7 @@ impl ProbeAnswers<'_> {
             source,
             files,
             earlier_files,
+            overrides: command::parse_overrides(command.as_deref().unwrap_or_default()),
             endpoints: command.and_then(|words| command::parse_endpoints(&words)),
         });
     }

@@ -107,9 +107,18 @@ impl Clients<'_> {
     /// The host's API server, if it has one. Refuses one whose files can't be replaced.
     fn api_server(&self) -> PlanResult<Option<&EtcdServers>> {
         let host = self.context.call.host;
-        let Some(found) = self.facts.installed_api_server() else {
+        let Some(link) = self.context.observed.api_server_link(host) else {
             return Ok(None);
         };
+        if link.is_shared {
+            return refuse(
+                format!(
+                    "the API server on `{host}` also uses another etcd cluster with the same certificate, so new files would cut it off from that one"
+                ),
+                "make both clusters trust the new CA, give the API server the new files yourself, and remove its steps from a copy of the runbook",
+            );
+        }
+        let found = link.server;
         let [ca, cert, key] = found.tls_files();
         let ca = ca.and_then(|path| self.facts.certificates.get(path));
         let old = inspect_all(self.old_ca);

@@ -3,14 +3,13 @@
 
 use runbook_model::effects;
 use runbook_model::facts::ProbeRequest;
-use runbook_model::guard::{Guard, Harm};
 use runbook_model::host::MemberSpec;
 use runbook_model::installation::next_settings;
 use runbook_model::plan::Change;
 use runbook_model::system_dirs;
 use runbook_model::version::Version;
 
-use super::{constraints, convert, listeners, own_file, settings, wal_dir, wanted};
+use super::{constraints, convert, listeners, new_beginning, own_file, settings, wal_dir, wanted};
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::verbs::{
     ActionDraft, VerbCall, VerbContext, Work, data, digest_only, runtime, with_content,
@@ -115,7 +114,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     // Beside a running cluster, `cluster-absent` refuses the run, and no data has to be restored.
     let serves = |host| context.view.cluster.status(host).is_some();
     if state == "new" && has_no_data(context, spec) && !context.step_hosts.iter().any(serves) {
-        work.requires.extend(earlier_backups(context));
+        work.append(new_beginning::work(context, spec));
     }
     if let Some(former) = spec.former_addresses.first() {
         work.notes.push(format!(
@@ -140,16 +139,6 @@ fn only_lists_members(context: &VerbContext<'_>, spec: &MemberSpec, work: &Work)
     !has_no_data(context, spec)
         && !changed.is_empty()
         && changed.iter().all(|flag| flag.starts_with("initial-cluster"))
-}
-
-/// Whoever deploys after a disaster probably wants the data back. Clients would write to the empty
-/// cluster, and its backups would replace the old ones.
-fn earlier_backups(context: &VerbContext<'_>) -> Option<Guard> {
-    let harm = match context.call.run.files.latest_backup() {
-        Ok(latest) => Harm::EmptyCluster { latest_backup: latest?.id },
-        Err(why) => Harm::UnreadBackups { why },
-    };
-    Some(Guard::Harmless { harm })
 }
 
 /// The version that the member will run: the installed one, or that of the other members.

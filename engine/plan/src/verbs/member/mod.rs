@@ -9,6 +9,7 @@ mod listeners;
 pub(super) mod loopback;
 pub(super) mod move_data;
 pub(super) mod moves;
+mod new_beginning;
 mod overwrite;
 mod own_file;
 pub(super) mod peers;

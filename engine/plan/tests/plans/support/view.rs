@@ -92,6 +92,7 @@ fn network(facts: &mut HostFacts, request: &ProbeRequest, needs: &Needs) {
     facts.endpoints = ends.map(|e| (e.to_string(), Connect::Refused)).collect();
     let all = needs.members.values().map(MemberSpec::client_url);
     facts.api_server = request.api_server.as_ref().map(|manifest| EtcdServers {
+        overrides: Default::default(),
         earlier_files: Vec::new(),
         files: Default::default(),
         source: manifest.clone(),

@@ -84,7 +84,7 @@ pub fn host(number: usize) -> HostName {
 }
 
 fn inventory(hosts: usize) -> Inventory {
-    inventory_with(hosts, "etcd_install=present\n")
+    inventory_with(hosts, "etcd_install=present\netcd_quota_bytes=2GiB\n")
 }
 
 pub fn inventory_with(hosts: usize, variables: &str) -> Inventory {

@@ -117,7 +117,7 @@ fn describe(
             restored_from: source
                 .receipts
                 .iter()
-                .find(|receipt| is_own(receipt))
+                .find(|receipt| is_own(receipt) && !receipt.snapshot_sha256.is_empty())
                 .map(|receipt| receipt.snapshot_sha256.clone()),
             ..TimelineRecord::default()
         }),
