@@ -366,7 +366,7 @@ impl<'a> Situation<'a> {
         let view = self.view;
         let mut out = Remedies::default();
         out.candidates.extend(self.certificates());
-        let elsewhere = view.unqueried_voters().filter(|m| view.accepts_peers(m)).count();
+        let elsewhere = self.listening_elsewhere();
         let hosts = self.startable().into_iter().cloned().collect();
         let kept = Kept::Elected;
         let outvoted = Stake { hosts, kept }.gaps(view);
@@ -410,6 +410,17 @@ impl<'a> Situation<'a> {
             out.choices.push(vec![start]);
         }
         out
+    }
+
+    /// How many voters outside the inventory have an open peer port. None count if the port of a stopped
+    /// member is open, too: a proxy answers there, whoever runs behind it.
+    fn listening_elsewhere(&self) -> usize {
+        let view = self.view;
+        let mut stopped = self.startable().into_iter().filter_map(|host| view.entry_of(host));
+        if stopped.any(|member| view.accepts_peers(member)) {
+            return 0;
+        }
+        view.unqueried_voters().filter(|member| view.accepts_peers(member)).count()
     }
 
     /// Clients write as soon as the members serve, and a restore would then lose those writes.
