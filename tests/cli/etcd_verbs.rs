@@ -440,7 +440,7 @@ fn a_saved_plan_restores_the_copy_of_another_cluster_that_it_was_made_with() {
     assert_says(&exec(&staging, &lines, &[]), 3, "restore-over-live");
     assert!(!copy.exists());
     let plan = "plan own.etcdrb -i 1.inv -o p.plan --override restore-over-live --override other-cluster --reason test";
-    staging.succeeds(&Vec::from_iter(plan.split(' ')));
+    staging.succeeds(&plan.split(' ').collect::<Vec<_>>());
     production.etcdctl(&["put", "/app", "2"]);
     staging.succeeds(&["exec", "p.plan", "--yes"]);
     assert_eq!(staging.etcdctl(&["get", "/", "--prefix"]), "/app\n1\n");

@@ -220,9 +220,13 @@ list_below() {
 # it. OWN is empty, or the path of that database on this host. Sends what has changed. The member's own
 # files don't change. It needs ROOM free bytes.
 replay() {
-  free=$(df -B1 --output=avail -- "$1" 2>/dev/null | tail -n 1)
-  [ "${free:-${11}}" -ge "${11}" ] ||
-    refuse "the disk of $1 has $((free >> 20)) MiB free, but the WAL can only be replayed beside a running etcd with $((${11} >> 20)) MiB: free some space, or stop etcd there"
+  if [ "${11}" -gt 0 ]; then
+    free=$(df -B1 --output=avail -- "$1") ||
+      refuse "the free space of $1 is unknown, so its WAL can't be replayed beside a running etcd: stop etcd there"
+    free=${free##*[!0-9]}
+    [ "$free" -ge "${11}" ] ||
+      refuse "the disk of $1 has $((free >> 20)) MiB free, but the WAL can only be replayed beside a running etcd with $((${11} >> 20)) MiB: free some space, or stop etcd there"
+  fi
   frame ready
   umask 077
   copy=$1/.runbook-replay-$RUN known=base pid=

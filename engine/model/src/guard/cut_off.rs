@@ -11,6 +11,7 @@ use runbook_etcd::Settings;
 use super::etcd_servers::{Voter, is_foreign, reaches, voter};
 use crate::endpoint_url::EndpointUrl;
 use crate::host::{HostName, MemberSpec};
+use crate::installation::api_server_link;
 use crate::installation::differences::client_urls;
 use crate::view::View;
 
@@ -72,7 +73,7 @@ pub fn cut_off_api_servers(
         .map(|member| voter(member, view))
         .partition(|voter| voter.host.is_some_and(|host| changed.contains_key(host)));
     let is_cut_off = |api: &&HostName| {
-        let Some(endpoints) = view.api_server_link(api).map(|link| link.endpoints()) else {
+        let Some(endpoints) = api_server_link(api, view).map(|link| link.endpoints()) else {
             return false;
         };
         let is_among = |endpoint: &str, voters: &[Voter<'_>]| {

@@ -8,7 +8,7 @@ use crate::cluster::Member;
 use crate::endpoint_url::{EndpointUrl, is_same};
 use crate::facts::EtcdServers;
 use crate::host::{HostName, MemberSpec};
-use crate::installation::ApiServerLink;
+use crate::installation::{ApiServerLink, api_server_link};
 use crate::view::View;
 
 /// A voter, and where clients find it.
@@ -89,7 +89,7 @@ fn readable_link<'a>(host: &HostName, view: &'a View) -> Result<Option<ApiServer
     match &facts.api_server {
         None => Err(format!("the API server of `{host}` wasn't checked")),
         Some(EtcdServers { source, endpoints, .. }) => match endpoints {
-            Ok(_) => Ok(view.api_server_link(host)),
+            Ok(_) => Ok(api_server_link(host, view)),
             Err(why) => Err(format!("{source} of `{host}`: {why}")),
         },
     }

@@ -106,7 +106,7 @@ fn shares_machine(source: &SnapshotSource, view: &View) -> Option<bool> {
 fn compare_members(found: &SnapshotFacts, view: &View) -> SnapshotOwner {
     let listed = view.member_list().unwrap_or_default();
     let has_id = listed.iter().any(|member| found.member_ids.contains(&member.id));
-    let is_blank = listed.is_empty() && view.specs.keys().all(|h| has_data(view, h) != Sight::Yes);
+    let is_blank = listed.is_empty() && view.specs.keys().all(|h| has_data(view, h) == Sight::No);
     if has_id || is_blank || found.member_ids.is_empty() {
         return SnapshotOwner::ThisCluster;
     }

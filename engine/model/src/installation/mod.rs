@@ -50,7 +50,7 @@ use std::borrow::Cow;
 
 use runbook_etcd::{NextStart, Settings};
 
-pub use api_server_link::ApiServerLink;
+pub use api_server_link::{ApiServerLink, api_server_link, may_lead_to_member};
 pub use client_move::ClientMove;
 pub use dependencies::Dependency;
 pub use discovery::{INHERITED, has_member_settings};

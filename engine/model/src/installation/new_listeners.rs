@@ -83,7 +83,7 @@ enum Place {
 
 impl Listeners {
     /// None if no other member's settings can be read.
-    fn of_others(side: Side, new: &MemberSpec, view: &View) -> Option<Self> {
+    fn from_other_members(side: Side, new: &MemberSpec, view: &View) -> Option<Self> {
         let others = view.specs.values().filter(|spec| spec.host != new.host);
         let others = others.filter_map(|spec| view.installation_on_host(&spec.host));
         let mut all = Self { needs_certificate: true, ..Self::default() };
@@ -191,7 +191,7 @@ pub(super) fn listen_like_others(member: &mut MemberSpec, view: &View) {
     };
     let described = member.clone();
     for side in [Side::Clients, Side::Peers] {
-        let Some(others) = Listeners::of_others(side, &described, view) else {
+        let Some(others) = Listeners::from_other_members(side, &described, view) else {
             continue;
         };
         let is_name = side.address(&described).parse::<IpAddr>().is_err();
@@ -222,7 +222,7 @@ pub(super) fn inherit(member: &mut MemberSpec, variable: &str, value: String) {
 pub fn wider_listener(new: &MemberSpec, view: &View) -> Option<(Side, Listeners)> {
     let own = &view.facts(&new.host)?.addresses;
     [Side::Clients, Side::Peers].into_iter().find_map(|side| {
-        let others = Listeners::of_others(side, new, view)?;
+        let others = Listeners::from_other_members(side, new, view)?;
         (others.place(side, new, own) != Place::AsDescribed).then_some((side, others))
     })
 }

@@ -29,12 +29,12 @@ pub fn try_credentials(
     let extra = &mut request.inventory.variables.extra;
     extra.push("pki_dir=/nonexistent".to_owned());
 
-    warning(observe_as_root(&request, &of_job(variables, context)))
+    warning(observe_as_root(&request, &job_context(variables, context)))
 }
 
 /// Fails if a timer's backup could never log in. A cluster that is down may be back by then.
 pub fn try_timer_credentials(request: &ClusterRequest, context: &Context) -> Result<(), Failure> {
-    let view = match observe_as_root(request, &of_job(&JobVariables::new(), context)) {
+    let view = match observe_as_root(request, &job_context(&JobVariables::new(), context)) {
         Ok(view) => view,
         Err(failure) if failure.code == exit::INTERRUPTED => return Err(failure),
         Err(_) => return Ok(()),
@@ -52,7 +52,7 @@ pub fn try_timer_credentials(request: &ClusterRequest, context: &Context) -> Res
     Err(Failure::with_message(exit::REFUSED, message, help))
 }
 
-fn of_job(variables: &JobVariables, context: &Context) -> Context {
+fn job_context(variables: &JobVariables, context: &Context) -> Context {
     let mut context = context.without_output();
     let environment = Arc::make_mut(&mut context.environment);
     environment.access = CredentialFiles::default();

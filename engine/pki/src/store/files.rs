@@ -3,7 +3,7 @@
 use std::fs::{DirBuilder, File};
 use std::io::{ErrorKind, Read};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use runbook_model::snapshot::ENCRYPTION_FILE;
 use runbook_text::file::{StagedFile, add_to_gitignore, dir_of, ignore_in_git};
@@ -29,6 +29,16 @@ pub(super) fn read(path: &Path) -> Result<Option<String>, PkiError> {
         Err(error) if error.kind() == ErrorKind::InvalidData => {
             Err(failed(std::io::Error::new(ErrorKind::InvalidData, "it is binary or UTF-16")))
         }
+        Err(error) => Err(failed(error)),
+    }
+}
+
+/// A directory's entries; none if it doesn't exist.
+pub(super) fn list(dir: &Path) -> Result<Vec<PathBuf>, PkiError> {
+    let failed = |source| PkiError::File { doing: "read", path: dir.to_owned(), source };
+    match std::fs::read_dir(dir) {
+        Ok(entries) => entries.map(|entry| Ok(entry.map_err(failed)?.path())).collect(),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) => Err(failed(error)),
     }
 }

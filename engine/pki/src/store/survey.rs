@@ -372,8 +372,7 @@ pub(super) fn check_all_trusted(
 
     // The directory keeps a copy of each certificate that runbook has given to a client. One that
     // has expired doesn't work anyway.
-    let entries = std::fs::read_dir(layout.clients_dir()).into_iter().flatten().flatten();
-    let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
+    let mut paths = files::list(&layout.clients_dir())?;
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "crt"));
     paths.sort();
     for path in paths {

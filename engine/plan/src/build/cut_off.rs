@@ -7,7 +7,7 @@ use runbook_model::cluster::MemberProbe;
 use runbook_model::data::kept;
 use runbook_model::guard::{ClientAccess, Harm, cut_off_api_servers};
 use runbook_model::host::HostName;
-use runbook_model::installation::next_settings;
+use runbook_model::installation::{api_server_link, next_settings};
 use runbook_model::plan::{Plan, PlanItem};
 use runbook_model::snapshot::ENCRYPTION_FILE;
 use runbook_model::view::View;
@@ -132,7 +132,8 @@ pub(super) fn from_secrets(view: &View, after: &View, request: &Request<'_>) -> 
             let is_backups = digest.is_some() && installed_config(view, host) == digest;
             !is_written && !is_backups && lacks_key(facts, &found.secrets_keys, of_backup)
         };
-        let hosts: Vec<_> = view.hosts.keys().filter(lacks).cloned().collect();
+        let users = view.hosts.keys().filter(|host| api_server_link(host, view).is_some());
+        let hosts: Vec<_> = users.filter(lacks).cloned().collect();
         if !hosts.is_empty() {
             let has_file = |host| view.facts(host).is_some_and(|f| f.encryption_config().is_some());
             let can_replace = can_replace && hosts.iter().all(has_file);

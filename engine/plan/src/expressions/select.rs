@@ -11,6 +11,7 @@ use runbook_model::guard::listed_member;
 use runbook_model::host::HostName;
 use runbook_model::hostless::{MayBeOnHost, lost_members};
 use runbook_model::installation::Runtime;
+use runbook_model::installation::api_server_link;
 use runbook_model::quorum::quorum;
 use runbook_model::saved_plan::SavedPlan;
 use runbook_model::stored::StoredData;
@@ -190,7 +191,7 @@ pub(crate) fn may_have_api_server(host: &HostName, view: Option<&View>) -> bool 
 }
 
 fn has_api_server(host: &HostName, view: &View) -> bool {
-    view.api_server_link(host).is_some()
+    api_server_link(host, view).is_some()
 }
 
 fn status<'a>(host: &HostName, view: &'a View) -> Option<&'a MemberStatus> {

@@ -6,6 +6,7 @@ use runbook_model::auth::{AuthChange, AuthState, Permission, ROOT};
 use runbook_model::facts::{EtcdServers, HostFacts, ProbeRequest};
 use runbook_model::guard::API_SERVER;
 use runbook_model::host::HostName;
+use runbook_model::installation::{api_server_link, may_lead_to_member};
 use runbook_model::key_restore::KeyQuery;
 use runbook_model::keys::KeyName;
 use runbook_model::view::Needs;
@@ -52,9 +53,9 @@ pub(super) fn missing(context: &VerbContext<'_>, state: &AuthState) -> PlanResul
     let mut names = Vec::new();
     let mut unknown = None;
     for (host, facts) in view.hosts.keys().filter_map(|host| Some((host, view.facts(host)?))) {
-        let link = view.api_server_link(host).filter(|link| {
+        let link = api_server_link(host, view).filter(|link| {
             let all = link.endpoints();
-            has_objects || all.is_empty() || all.iter().any(|end| view.may_be_member(end))
+            has_objects || all.is_empty() || all.iter().any(|end| may_lead_to_member(end, view))
         });
         let Some(found) = link.map(|link| link.server) else {
             continue;

@@ -7,6 +7,7 @@ use runbook_model::action::Action;
 use runbook_model::facts::{EtcdServers, FileKind, ProbeRequest};
 use runbook_model::host::HostName;
 use runbook_model::installation::Runtime;
+use runbook_model::installation::api_server_link;
 use runbook_model::key_coverage::{BackupMaker, Inclusion, PlannedKeys, SecretsKey};
 use runbook_model::kubernetes_keys::{KEYS_DIR, has_more_than_etcd_ca, key_files, path_on_host};
 use runbook_model::snapshot::{
@@ -256,6 +257,12 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
             }
         }
         work.actions.extend(write_here(context, source, dir, files));
+    }
+    // The host's API server may be that of another cluster.
+    if context.facts.installed_api_server().is_some()
+        && api_server_link(call.host, context.observed).is_none()
+    {
+        return Ok(work);
     }
     work.append(encryption_config(context, dir, secrets).unwrap_or_default());
     for (dest, name) in absent_keys(context, secrets) {

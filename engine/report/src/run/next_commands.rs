@@ -2,8 +2,7 @@
 
 use std::path::Path;
 
-use runbook_model::action::Rotation;
-use runbook_model::action::{Action, Outcome};
+use runbook_model::action::{Action, Outcome, Rotation};
 use runbook_model::advice::command::{
     Command, REPAIR, RESUME, ROLLBACK, SHOW, STATUS, Subcommand, UNLOCK,
 };
@@ -14,8 +13,7 @@ use runbook_model::history::instead_of_resume;
 use runbook_model::host::{ATTESTED_DEAD, HostName};
 use runbook_model::impasse::Impasse;
 use runbook_model::installation::BECOME_HELP;
-use runbook_model::plan::Plan;
-use runbook_model::plan::PlanItem;
+use runbook_model::plan::{Plan, PlanItem};
 use runbook_model::reasons::StopReason;
 
 use super::follow_up::removed_members;

@@ -8,6 +8,7 @@ use runbook_model::action::CertificateRequest;
 use runbook_model::facts::{EtcdServers, FileKind, HostFacts, ProbeRequest};
 use runbook_model::guard::API_SERVER;
 use runbook_model::host::{MemberSpec, Scheme};
+use runbook_model::installation::api_server_link;
 use runbook_pki::layout::Layout;
 use runbook_pki::{inspect, inspect_all, is_issued_by};
 
@@ -107,7 +108,7 @@ impl Clients<'_> {
     /// The host's API server, if it has one. Refuses one whose files can't be replaced.
     fn api_server(&self) -> PlanResult<Option<&EtcdServers>> {
         let host = self.context.call.host;
-        let Some(link) = self.context.observed.api_server_link(host) else {
+        let Some(link) = api_server_link(host, self.context.observed) else {
             return Ok(None);
         };
         if link.is_shared {
